@@ -162,7 +162,7 @@ static int copy_into(struct client *client,
     file_set_policy(to, policy);
     rc = copy_bytes(client, from, to);
     if (rc == 0) {
-        rc = file_sync_to_replace(to);
+        rc = file_fsync(to);
     }
     if (rc != 0) {
         file_store_discard(client->files, ino);

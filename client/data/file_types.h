@@ -65,8 +65,7 @@ struct layout {
 struct file_basis {
     bool is_late; /* it has outlived its lease, lock or session: must not
                      replace what other mounts have written since */
-    bool must_match TRANSIENT; /* -ESTALE unless the file has data_version */
-    uint64_t data_version;     /* UINT64_MAX: unknown */
+    uint64_t data_version; /* UINT64_MAX: unknown */
     uint64_t attr_version;
     int64_t mtime_ns;
 };
@@ -115,6 +114,13 @@ struct file_commit {
     uint64_t id; /* for commit_ticket_record(); 0: none */
 };
 
+/* One of several commits that share a message. */
+struct file_commit_part {
+    struct file_commit commit;   /* not deferred */
+    struct file_attr *ret_attrs; /* borrowed: one per write */
+    int rc;
+};
+
 /* The source and destination of a clone. Both must be in the same realm. */
 struct file_clone_range {
     uint64_t source; /* inode */
@@ -154,6 +160,13 @@ struct file_meta {
     int (*commit)(struct file_meta *meta,
                   const struct file_commit *commit,
                   struct file_attr *ret_attrs);
+    /* As commit(), for commits of one shard that have different places among
+     * the namespace changes, in that order. The changes up to `op_position` are
+     * sent with them. Each succeeds or fails on its own. */
+    void (*commit_parts)(struct file_meta *meta,
+                         struct file_commit_part *parts,
+                         size_t n,
+                         uint64_t op_position);
     /* PackFileRequest of metadata.proto. Flushes nothing, and waits briefly. */
     int (*pack)(struct file_meta *meta, uint64_t ino, uint64_t end);
     /* truncate(2), fallocate(2) (see Allocate in metadata.proto) and clone.

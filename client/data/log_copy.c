@@ -1,7 +1,7 @@
 /* Sending an uncommitted object again after its sync has failed, its id has
  * been refused, or its file has moved to another shard.
  *
- * Stripes that are no longer in memory are read back from any k blocks. The
+ * Stripes that have left the memory are durable, and are read back. The
  * copy has the same bytes at the same offsets under a new id, and goes to the
  * nodes that are up now. */
 
@@ -70,7 +70,7 @@ static int try_copy(struct log_object *object,
         object->copy = NULL;
     }
     if (object->copy == NULL) {
-        rc = log_object_new(object->env, pool, NULL, &object->copy);
+        rc = log_object_new_unkept(object->env, pool, &object->copy);
     }
     if (rc == 0) {
         rc = copy_stripes(object, wait);

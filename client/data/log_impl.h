@@ -28,8 +28,3 @@ void log_stripe_free(struct stripe *stripe);
 
 /* Pass the stripe to the I/O threads. Its object's lock is held. */
 void log_stripe_queue_locked(struct stripe *stripe);
-
-/* An object without stripes. Takes over the writer. NULL when out of memory. */
-struct log_object *log_object_wrap(const struct log_env *env,
-                                   const struct object_info *info,
-                                   struct object_writer *writer);

@@ -7,11 +7,10 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "common/object/object_rebuild.h"
+#include "common/object/partial_sync.h"
 
 #include "client/data/file_types.h"
 #include "client/data/log_impl.h"
-#include "client/data/log_record.h"
 
 /* How often a brief wait checks whether it has stalled. */
 #define STALL_POLL_MS 50
@@ -37,7 +36,6 @@ static void destroy(struct source *source)
 {
     struct log_object *object = source->log;
 
-    log_object_erase_record(object);
     free_stripes(object);
     object_writer_free(object->writer);
     log_object_unref(object->copy);
@@ -47,9 +45,10 @@ static void destroy(struct source *source)
     free(object);
 }
 
-struct log_object *log_object_wrap(const struct log_env *env,
-                                   const struct object_info *info,
-                                   struct object_writer *writer)
+/* An object without stripes. Takes over the writer. NULL when out of memory. */
+static struct log_object *wrap(const struct log_env *env,
+                               const struct object_info *info,
+                               struct object_writer *writer)
 {
     struct log_object *object = calloc(1, sizeof *object);
 
@@ -98,13 +97,25 @@ int log_object_new(const struct log_env *env,
         return rc;
     }
     info.unit = object_writer_unit(writer);
-    object = log_object_wrap(env, &info, writer);
+    object = wrap(env, &info, writer);
     if (object == NULL) {
         return -ENOMEM;
     }
     object->put_error = put_error;
     *ret_object = object;
     return 0;
+}
+
+int log_object_new_unkept(const struct log_env *env,
+                          uint32_t pool,
+                          struct log_object **ret_object)
+{
+    int rc = log_object_new(env, pool, NULL, ret_object);
+
+    if (rc == 0) {
+        (*ret_object)->keeping = LOG_UNKEPT;
+    }
+    return rc;
 }
 
 struct log_object *log_object_ref(struct log_object *object)
@@ -171,27 +182,11 @@ static int try_put(struct stripe *stripe)
     return rc;
 }
 
-/* Release the memory of the stored stripes, now and from now on. */
-static void release_locked(struct log_object *object)
+static void release_stripe(struct stripe *stripe)
 {
-    object->keeping = LOG_RELEASED;
-    for (size_t i = 0; i < object->n_stripes; i++) {
-        if (object->stripes[i]->state == STRIPE_STORED) {
-            buf_unref(object->stripes[i]->buf);
-            object->stripes[i]->buf = NULL;
-        }
-    }
-    if (object->writer == NULL) {
-        free_stripes(object);
-    }
-}
-
-static bool keeps_locked(const struct log_object *object)
-{
-    return object->size <= LOG_KEPT_MAX &&
-           (object->keeping == LOG_PINNED ||
-            (object->keeping == LOG_KEPT &&
-             !write_memory_is_scarce(object->env->memory)));
+    assert(stripe->state == STRIPE_STORED);
+    buf_unref(stripe->buf);
+    stripe->buf = NULL;
 }
 
 static void run_put(struct pool_job *job)
@@ -208,8 +203,8 @@ static void run_put(struct pool_job *job)
     stripe->rc = rc;
     stripe->state = rc == 0 ? STRIPE_STORED : STRIPE_FAILED;
     object->n_unstored -= rc == 0;
-    if (rc == 0 && !keeps_locked(object)) {
-        release_locked(object);
+    if (rc == 0 && object->keeping == LOG_UNKEPT) {
+        release_stripe(stripe);
     }
     object->n_queued--;
     (void)pthread_cond_broadcast(&object->stored);
@@ -331,35 +326,55 @@ static void describe(const struct object_writer *writer,
     info->layout = info->missing == 0 ? layout : 0;
 }
 
-/* Release what is needed only while the object is written. Returns its writer,
+/* Release the memory of the stripes that are durable. sync_lock is held. */
+static void release_durable_locked(struct log_object *object)
+{
+    assert(object->keeping == LOG_WHOLE || object->keeping == LOG_PARTIAL);
+    for (size_t i = 0; i < object->n_stripes; i++) {
+        struct stripe *stripe = object->stripes[i];
+
+        if (stripe->state == STRIPE_STORED && stripe->buf != NULL &&
+            (object->is_synced ||
+             object_writer_is_durable(object->writer, stripe->index))) {
+            release_stripe(stripe); /* W7 */
+            object->keeping = LOG_PARTIAL;
+        }
+    }
+}
+
+static bool may_shed_locked(const struct log_object *object)
+{
+    return object->keeping == LOG_WHOLE || object->keeping == LOG_PARTIAL;
+}
+
+/* Release what is needed only until the object is durable. Returns its writer,
  * which the caller frees without the lock. */
 static struct object_writer *finish_locked(struct log_object *object)
 {
     struct object_writer *writer = object->writer;
 
     assert(object->n_unstored == 0);
+    object->is_synced = true;
     describe(writer, &object->source.info);
     object->writer = NULL;
-    if (object->keeping == LOG_RELEASED) {
-        free_stripes(object);
+    if (may_shed_locked(object) && object->size > LOG_KEPT_MAX) {
+        release_durable_locked(object);
     }
     return writer;
 }
 
-static int make_durable(struct log_object *object,
-                        int (*how)(struct object_writer *writer))
+int log_object_sync(struct log_object *object, enum log_wait wait)
 {
     struct object_writer *done = NULL;
     int rc = 0;
 
     (void)pthread_mutex_lock(&object->sync_lock);
     if (!object->is_synced) {
-        rc = how(object->writer);
+        rc = wait == LOG_WAIT_FULL ? object_writer_sync(object->writer)
+                                   : object_writer_try_sync(object->writer);
         object->needs_copy = rc != 0;
         if (rc == 0) {
             LOCK_GUARD(&object->lock);
-            object->is_synced = true;
-            log_object_erase_record(object);
             done = finish_locked(object);
         }
     }
@@ -368,24 +383,38 @@ static int make_durable(struct log_object *object,
     return rc;
 }
 
-int log_object_sync(struct log_object *object, enum log_wait wait)
+static bool may_shed(struct log_object *object)
 {
-    return make_durable(object, wait == LOG_WAIT_FULL ? object_writer_sync
-                                                      : object_writer_try_sync);
+    LOCK_GUARD(&object->lock);
+    return may_shed_locked(object) && object->n_unstored < object->n_stripes;
 }
 
-int log_object_rebuild(struct log_object *object)
+int log_object_shed(struct log_object *object, uint64_t mark)
 {
-    return make_durable(object, object_rebuild);
+    int rc = 0;
+
+    if (!may_shed(object) || pthread_mutex_trylock(&object->sync_lock) != 0) {
+        return 0;
+    }
+    if (!object->is_synced && !object->needs_copy) {
+        rc = object_writer_sync_before(object->writer, mark);
+    }
+    (void)pthread_mutex_lock(&object->lock);
+    if (may_shed_locked(object)) { /* a close may have pinned it meanwhile */
+        release_durable_locked(object);
+    }
+    (void)pthread_mutex_unlock(&object->lock);
+    (void)pthread_mutex_unlock(&object->sync_lock);
+    return rc;
 }
 
 bool log_object_pin(struct log_object *object)
 {
     LOCK_GUARD(&object->lock);
-    bool is_whole = object->keeping != LOG_RELEASED;
-
-    object->keeping = is_whole ? LOG_PINNED : LOG_RELEASED;
-    return is_whole;
+    if (object->keeping == LOG_WHOLE) {
+        object->keeping = LOG_PINNED;
+    }
+    return object->keeping == LOG_PINNED;
 }
 
 void log_object_retire(struct log_object *object)
@@ -397,7 +426,9 @@ void log_object_retire(struct log_object *object)
             object_writer_cancel(object->writer);
         }
         if (object->committed) {
-            release_locked(object);
+            assert(object->is_synced); /* W7 */
+            object->keeping = LOG_UNKEPT;
+            free_stripes(object);
         }
     }
 }

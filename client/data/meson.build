@@ -6,12 +6,10 @@ client_sources += files(
   'log_copy.c',
   'log_object.c',
   'log_outage.c',
-  'log_record.c',
   'pending.c',
   'read_cache.c',
   'readahead.c',
   'source.c',
   'stripe_log.c',
-  'unsynced.c',
   'write_memory.c',
 )

@@ -2,9 +2,9 @@
  *
  * Appended data is assigned a location (object, offset) immediately and copied
  * to a stripe buffer. A full stripe is queued to the I/O threads and stored
- * while the writer continues. Its data stays readable in memory until it is
- * stored, and is kept there if storing fails. An object of up to LOG_KEPT_MAX
- * bytes stays in memory until it is committed, unless memory is scarce.
+ * while the writer continues. Its data stays in memory at least until it is
+ * durable, so it can be stored again if the nodes lose it (W7). An object of up
+ * to LOG_KEPT_MAX bytes stays until it is committed, unless memory is scarce.
  *
  *   FILLING ──full──────────▶ QUEUED ──▶ STORED
  *      └─seal─▶ READY ─push──▶  ▲ └────▶ FAILED ──push again──▶ QUEUED
@@ -49,17 +49,18 @@ struct log_env {
     bool is_large;               /* its blocks are enlarged for streams */
 } REBUILT;
 
-/* Whether stored stripes stay in memory. */
+/* How long stored stripes stay in memory. */
 enum log_keeping {
-    LOG_KEPT,   /* while the object is small and memory is not scarce */
-    LOG_PINNED, /* while the object is small */
-    LOG_RELEASED,
+    LOG_WHOLE,   /* until they are durable; none has left yet */
+    LOG_PARTIAL, /* until they are durable; some may have left */
+    LOG_PINNED,  /* until the object is committed */
+    LOG_UNKEPT,  /* not at all: it is committed, or its bytes are elsewhere */
 };
 
 struct log_object {
-    struct source source SAVED_AS(object); /* its refs are the object's */
-    const struct log_env *env REBUILT;     /* borrowed until synced */
-    _Atomic bool is_synced REBUILT;        /* all that is stored is durable */
+    struct source source REBUILT;      /* its refs are the object's */
+    const struct log_env *env REBUILT; /* borrowed until synced */
+    _Atomic bool is_synced REBUILT;    /* all that is stored is durable */
     _Atomic bool committed REBUILT; /* set by the flush: the shard knows it */
     /* It can be committed only as a copy (log_copy_get()): its last sync has
      * failed, or the flush has found that the shard refuses its id. */
@@ -74,12 +75,11 @@ struct log_object {
     struct object_writer *writer REBUILT; /* owned; NULL once synced */
     struct stripe **stripes TRANSIENT;    /* owned, each owned */
     size_t n_stripes TRANSIENT;           /* the last ones may be empty */
-    uint64_t size;                        /* bytes appended */
+    uint64_t size REBUILT;                /* bytes appended */
     size_t n_queued TRANSIENT;            /* stripes QUEUED */
     size_t n_unstored TRANSIENT;          /* stripes not STORED */
     enum log_keeping keeping TRANSIENT;
     _Atomic int *put_error TRANSIENT; /* see log_object_new() */
-    struct ledger *ledger;            /* borrowed: has its record; or NULL */
     _Atomic int64_t refused_ms HINT;  /* of the last ENOSPC, or 0 */
 };
 
@@ -97,6 +97,12 @@ MUST_CHECK int log_object_new(const struct log_env *env,
                               uint32_t pool,
                               _Atomic int *put_error,
                               struct log_object **ret_object);
+
+/* As log_object_new(), for bytes that other objects keep until this one is
+ * durable. Its stripes leave the memory as soon as they are stored. */
+MUST_CHECK int log_object_new_unkept(const struct log_env *env,
+                                     uint32_t pool,
+                                     struct log_object **ret_object);
 
 struct log_object *log_object_ref(struct log_object *object);
 void log_object_unref(struct log_object *object);
@@ -136,9 +142,12 @@ bool log_object_was_sent(struct log_object *object);
  * must be stored. Errors: those of object_writer_sync() */
 MUST_CHECK int log_object_sync(struct log_object *object, enum log_wait wait);
 
-/* Make a committed object durable after log_object_sync() has failed with -EIO.
- * Errors: those of object_rebuild() */
-MUST_CHECK int log_object_rebuild(struct log_object *object);
+/* Free the memory of the stripes that were stored before `mark` was taken
+ * (objio_mark()), by making them durable. Appends may continue meanwhile. Does
+ * nothing if the object is pinned, or is being synced. After an error, the
+ * stripes that are not durable stay.
+ * Errors: those of object_writer_sync_before() */
+MUST_CHECK int log_object_shed(struct log_object *object, uint64_t mark);
 
 /* Make a durable copy of a sealed object whose stripes have all been stored,
  * for the files of `pool` (common/object_id.h). The object owns the copy, and

@@ -257,6 +257,15 @@ bool write_memory_wait(struct write_memory *memory, uint64_t changes)
     return changed;
 }
 
+bool write_memory_begin_room(struct write_memory *memory)
+{
+    LOCK_GUARD(&memory->lock);
+    bool was_free = !memory->making_room;
+
+    memory->making_room = true;
+    return was_free;
+}
+
 void write_memory_made_room(struct write_memory *memory)
 {
     LOCK_GUARD(&memory->lock);

@@ -1,4 +1,4 @@
-/* A bounded pool of buffers for data that is written but not yet stored.
+/* A bounded pool of buffers for data that is written but not yet durable.
  * Thread-safe.
  *
  * Memory is handed out as struct buf and accounted from allocation to the
@@ -65,6 +65,10 @@ uint64_t write_memory_changes(struct write_memory *memory);
  * memory. The caller must then free memory by storing data, and call
  * write_memory_made_room(). */
 bool write_memory_wait(struct write_memory *memory, uint64_t changes);
+
+/* Take the role of the thread that frees memory, unless another has it. Writers
+ * then wait for write_memory_made_room(), and free none themselves. */
+bool write_memory_begin_room(struct write_memory *memory);
 void write_memory_made_room(struct write_memory *memory);
 
 /* Wait until a buffer is released, at most `timeout_ms`. */

@@ -7,9 +7,9 @@
  *
  * Writes are log-structured. Written data is appended to the stripe buffer of
  * an open object, and a pending extent records its location. A full stripe is
- * encoded and sent while the writer continues. A flush seals the object and
- * commits its extents to the metadata shard. An overwrite is just a newer
- * extent.
+ * encoded and sent while the writer continues. A flush seals the object, syncs
+ * it, and commits its extents to the metadata shard. An overwrite is just a
+ * newer extent.
  *
  * Writes to a file of at most FILE_INLINE_MAX bytes are buffered in memory and
  * committed as inline extents instead. These cover only the written bytes,
@@ -148,6 +148,11 @@ bool file_store_has_buffered(struct file_store *store, uint64_t ino);
 /* Whether the inode has pending data that a close has promised. */
 bool file_store_has_promise(struct file_store *store, uint64_t ino);
 
+/* Whether it has such data, and is below this data version without it. */
+bool file_store_is_behind(struct file_store *store,
+                          uint64_t ino,
+                          uint64_t version);
+
 /* Call before a lost session is replaced. Other mounts may have written to
  * files since. The pending data of such files is lost, which is reported like
  * any other commit error. */
@@ -157,12 +162,12 @@ void file_store_session_lost(struct file_store *store);
  * no crash can leave the inode with a name. */
 void file_store_discard(struct file_store *store, uint64_t ino);
 
-/* Whether any data is not yet committed, or not yet durable. */
+/* Whether any data is not yet committed. */
 bool file_store_has_unsaved(struct file_store *store);
 
 /* Current memory use and read cache counters. */
 struct file_store_stats {
-    uint64_t write_bytes; /* size of the buffers of data not yet stored */
+    uint64_t write_bytes; /* size of the buffers of data not yet durable */
     uint64_t read_bytes;  /* size of the cached chunks */
     uint64_t hits;        /* cumulative; see struct read_cache_stats */
     uint64_t misses;
@@ -266,8 +271,8 @@ void file_note_writer(struct file *file, pid_t thread);
  * has not flushed it. */
 bool file_is_written_after(struct file *file, struct file_writer writer);
 
-/* Commit pending data, making it visible to other mounts. Errors from
- * background writeback are reported here, once, like close(2) on NFS. */
+/* Commit pending data, making it durable and visible to other mounts. Errors
+ * from background writeback are reported here, once, like close(2) on NFS. */
 MUST_CHECK int file_flush(struct file *file);
 
 /* Variant of file_flush() for a caller that may ignore the result. Background
@@ -294,19 +299,18 @@ void file_set_late(struct file *file);
  * keep that data small. */
 void file_expect_sync(struct file *file);
 
-/* fsync(2): flush the file and make all its data durable. */
+/* fsync(2): as file_flush(), but a few pages go inline, which is faster. */
 MUST_CHECK int file_fsync(struct file *file);
 
-/* file_fsync() before the file's data replaces other data, as by rename(2).
- * Fails with -EIO for as long as the file refers to blocks that are known to be
- * lost, even if that has been reported. */
-MUST_CHECK int file_sync_to_replace(struct file *file);
-
-/* As file_sync_to_replace(), for a rename that will be deferred. If the file is
- * new and small, and no other mount can access it, the commit of its data is
- * deferred too. The rename must be conditional on the data version in
+/* As file_fsync(), for an op that gives the file a name and will be deferred.
+ * If the file is new and small, and no other mount can access it, the commit of
+ * its data is deferred too. With `may_await`, data that a close has promised
+ * stays pending, and its commit is later put before that op
+ * (session_awaiting()). The op must be conditional on the data version in
  * `*ret_version`. */
-MUST_CHECK int file_prepare_replace(struct file *file, uint64_t *ret_version);
+MUST_CHECK int file_prepare_name(struct file *file,
+                                 bool may_await,
+                                 uint64_t *ret_version);
 
 /* The shard has rejected a deferred commit of the inode. Its data is lost,
  * which is reported like any other commit error. Does not wait. */

@@ -239,9 +239,6 @@ static int cut_locked(struct file *file, const struct cut *cut)
     if (rc != 0) {
         return rc;
     }
-    if (cut->from < hidden_end) {
-        file_view_note_removal(&file->view);
-    }
     if (cut->from == 0 && cut->to == UINT64_MAX) {
         file->put_error = 0; /* that data is no longer needed */
     }
@@ -341,20 +338,22 @@ static int flush_first(struct file *file)
     return file_flush_held(file, HOW_COMMIT, LOG_WAIT_FULL).error;
 }
 
-static bool replaces(struct file *file, uint64_t offset)
+static bool is_below_end(struct file *file, uint64_t offset)
 {
     LOCK_GUARD(&file->lock);
-    return file_view_is_replaced_at(&file->view, offset);
+    return !file_view_has_attr(&file->view) ||
+           (file->view.attr.allocated > 0 && offset < file->view.attr.size);
 }
 
 /* Whether the range may contain data. Shared extents must not overwrite any:
- * another mount may have written the source, and only that mount knows whether
- * the blocks are durable. A copy is as safe as any other overwrite. */
+ * a mount of 0.5.0 or earlier may have written the source, and have committed
+ * it before it was durable. A copy is as safe as any other overwrite. */
 static bool may_have_data(struct file *file, uint64_t offset, uint64_t length)
 {
     uint64_t found = 0;
-    int rc = replaces(file, offset) ? file_seek(file, offset, SEEK_DATA, &found)
-                                    : -ENXIO;
+    int rc = is_below_end(file, offset)
+                 ? file_seek(file, offset, SEEK_DATA, &found)
+                 : -ENXIO;
 
     return rc == 0 ? found - offset < length : rc != -ENXIO;
 }
@@ -371,20 +370,11 @@ static int share_extents(struct file *source,
     if (rc == 0) {
         rc = flush_first(source);
     }
-    /* The ledger lists an unsynced object only for the files that wrote it. */
-    if (rc == 0 &&
-        (file_ledger(file) != NULL || replaces(file, range->offset))) {
-        rc = unsynced_sync_strict(&file->store->unsynced, source->ino);
-    }
     if (rc != 0) {
         return rc;
     }
     LOCK_GUARD(&file->order.flush_lock);
     rc = file_flush_held(file, HOW_COMMIT, LOG_WAIT_FULL).error;
-    if (rc == 0) {
-        /* The source's blocks may not be durable yet. */
-        rc = unsynced_add_clone(&file->store->unsynced, source->ino, file->ino);
-    }
     if (rc == 0) {
         rc = meta->clone(meta, range, ret_length, &attr);
     }

@@ -3,12 +3,10 @@
  * 1. file_fsync() reaches flush_in_order(), which first has
  *    file_store_commit_older() commit all that the file must not overtake.
  * 2. flush_alone() takes the flush_lock. Writes continue meanwhile.
- * 3. file_flush_held() and repeat() call flush_batch_run(), which stores and
- *    commits the data and leaves a result in the item.
+ * 3. file_flush_held() and repeat() call flush_batch_run(), which stores,
+ *    syncs and commits the data and leaves a result in the item.
  * 4. flush_and_report() returns that error, or else one of an earlier flush
  *    that has lost data.
- * 5. file_fsync() syncs the blocks that earlier flushes have committed
- *    unsynced.
  *
  * file_close() usually does none of this. It promises the data, which
  * background writeback brings to step 3 through flush_list(). If the data
@@ -16,8 +14,8 @@
  *
  * flush_rule_of() decides what follows from each outcome. In this file:
  *
- * - After FLUSH_RESTART, repeat() tries again at once, with synced blocks.
- *   After ATTEMPTS_MAX attempts the call fails with -EIO.
+ * - After FLUSH_RESTART, repeat() tries again at once. After ATTEMPTS_MAX
+ * attempts the call fails with -EIO.
  * - After FLUSH_NOT_READY it pauses and tries again, until it times out.
  * - After FLUSH_UNREACHABLE it tries again only on a `hard` mount.
  * - After FLUSH_POSTPONED, flush_in_order() begins again at step 1.
@@ -105,7 +103,6 @@ static void repeat(struct flush_item *item,
         bool was_refused = item->was_refused;
 
         *item = flush_item_of(file);
-        item->must_sync = n_restarts > 0 || was_refused;
         item->was_refused = was_refused;
         flush_batch_run(file->store, item, 1, how, wait);
         assert(file->state != FILE_FLUSHING);
@@ -314,6 +311,9 @@ int file_close(struct file *file)
     is_promised = file_promise_locked(file);
     if (is_promised) {
         file->is_closed = true;
+        if (file_is_dirty(file)) {
+            file->store->closed_since = file->order.since;
+        }
         file_leave_dirty_locked(file);
         file_record_locked(file);
         rc = file_take_error_locked(file);
@@ -338,25 +338,10 @@ int file_fsync(struct file *file)
 {
     int rc = flush_and_report(file, HOW_INLINE);
 
-    if (rc != 0) {
-        return rc;
-    }
-    file_compact(file, false);
-    /* Also sync the blocks that were committed without a sync. */
-    rc = unsynced_sync(&file->store->unsynced, file->ino);
-    if (rc == -EIO) {
-        LOCK_GUARD(&file->lock);
-        file->n_losses++;
+    if (rc == 0) {
+        file_compact(file, false);
     }
     return rc;
-}
-
-int file_sync_to_replace(struct file *file)
-{
-    int rc = file_fsync(file);
-
-    return rc != 0 ? rc
-                   : unsynced_sync_strict(&file->store->unsynced, file->ino);
 }
 
 /* Defer the commit of a new and small file. On success,
@@ -378,12 +363,28 @@ static int defer_commit(struct file *file)
     return item.result.outcome == FLUSH_RESTART ? 0 : item.result.error;
 }
 
-int file_prepare_replace(struct file *file, uint64_t *ret_version)
+/* The version that an op may await, or 0. Data that is inline anyway is
+ * deferred at less cost. */
+static uint64_t promised_version(struct file *file)
 {
-    int rc = defer_commit(file);
+    LOCK_GUARD(&file->order.flush_lock);
+    LOCK_GUARD(&file->lock);
+    return file->active.n_objects > 0 && file->lost_error == 0 && !file->is_gone
+               ? file_promise_version_locked(file)
+               : 0;
+}
 
+int file_prepare_name(struct file *file, bool may_await, uint64_t *ret_version)
+{
+    int rc;
+
+    *ret_version = may_await ? promised_version(file) : 0;
+    if (*ret_version != 0) {
+        return 0;
+    }
+    rc = defer_commit(file);
     if (rc == 0) {
-        rc = file_sync_to_replace(file);
+        rc = file_fsync(file);
     }
     LOCK_GUARD(&file->lock);
     *ret_version =

@@ -10,9 +10,9 @@
 
 #include "common/sorted.h"
 
-#include "client/data/log_record.h"
 #include "client/file/file_impl.h"
 #include "client/file/file_list.h"
+#include "client/file/legacy_unsynced.h"
 #include "client/ledger/ledger.h"
 #include "client/meta/session_handover.h"
 
@@ -243,7 +243,6 @@ static int load_data(const struct loading *loading,
     load_order_locked(file, saved);
     file->base = load_basis(saved->basis);
     file->policy = saved->policy;
-    file->view.truncated_size = saved->truncated_size;
     file->promise_shard = file_shard(file);
     file->recorded = (struct file_recorded){ .first = saved->first_piece,
                                              .split = saved->first_piece,
@@ -296,20 +295,7 @@ static int load_files(const struct loading *loading, struct arena *arena)
     return rc;
 }
 
-static int load_object(struct file_store *store,
-                       const Gabion__SavedObject *saved)
-{
-    struct log_object *object = NULL;
-    int rc = log_object_load(&store->env, saved, &object);
-
-    for (size_t i = 0; rc == 0 && i < saved->n_ino; i++) {
-        rc = unsynced_add(&store->unsynced, saved->ino[i], object);
-    }
-    log_object_unref(rc == 0 ? object : NULL);
-    return rc;
-}
-
-/* The last reference to a ticket or object erases its record. After an error,
+/* The last reference to a ticket erases its record. After an error,
  * which ends the process, they are therefore not released. */
 int file_store_load(struct file_store *store, const Gabion__SavedMount *saved)
 {
@@ -328,9 +314,7 @@ int file_store_load(struct file_store *store, const Gabion__SavedMount *saved)
                                     &loading.tickets[i]);
         }
     }
-    for (size_t i = 0; rc == 0 && i < saved->n_object; i++) {
-        rc = load_object(store, saved->object[i]);
-    }
+    legacy_unsynced_load(store, saved);
     rc = rc != 0 ? rc : load_files(&loading, &arena);
     for (size_t i = 0; rc == 0 && i < saved->n_outcome; i++) {
         commit_ticket_unref(loading.tickets[i]);

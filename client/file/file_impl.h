@@ -160,6 +160,11 @@ void file_discard_active_locked(struct file *file);
 /* Promise all pending data. Returns false if it must be committed now. */
 MUST_CHECK bool file_promise_locked(struct file *file);
 
+/* Prepare for a deferred rename that awaits the pending data. Returns the data
+ * version that its commit is certain to reach, or 0 if the data is not
+ * promised, or could destroy any. flush_lock is held too. */
+uint64_t file_promise_version_locked(struct file *file);
+
 /* Whether the pending data must stay in memory until it is committed. */
 bool file_is_pinned_locked(const struct file *file);
 

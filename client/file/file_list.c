@@ -134,6 +134,21 @@ struct file_list file_list_collect(struct file_store *store,
     return list;
 }
 
+struct file_list file_list_dirty(struct file_store *store)
+{
+    struct file_list list = { .n = 0 };
+    const struct file_order *order;
+
+    LOCK_GUARD(&store->lock);
+    TAILQ_FOREACH (order, &store->dirty, dirty_link) {
+        if (ARRAY_GROW(&list.files, list.n) != 0) {
+            break;
+        }
+        list.files[list.n++] = file_ref_locked(order->file);
+    }
+    return list;
+}
+
 int file_list_written(struct file_store *store,
                       struct file_writer writer,
                       struct file_list *list)

@@ -32,6 +32,11 @@ struct file_list {
 struct file_list file_list_collect(struct file_store *store,
                                    struct file_selection wanted);
 
+/* List all dirty files, for a caller that does not flush them. Unlike
+ * file_list_collect(), this does not freeze their order. It leaves out files if
+ * memory runs out. */
+struct file_list file_list_dirty(struct file_store *store);
+
 /* Add the dirty files that were changed after the writer's moment. Errors:
  * -ENOMEM */
 MUST_CHECK int file_list_written(struct file_store *store,

@@ -91,6 +91,23 @@ bool file_promise_locked(struct file *file)
     return true;
 }
 
+uint64_t file_promise_version_locked(struct file *file)
+{
+    struct pending *active = &file->active;
+
+    if (file->state != FILE_DIRTY || file_has_failed(file) ||
+        active->promised == 0 || active->promised < space_for(active) ||
+        active->basis.is_late || !file_view_has_attr(&file->view) ||
+        file->view.attr.allocated > 0) {
+        return 0;
+    }
+    /* Then the version rises even if a truncation drops the data again. */
+    active->end = file_view_size(&file->view);
+    active->sets_size = true;
+    file_record_locked(file);
+    return file->view.attr.data_version + 1;
+}
+
 bool file_is_promised(const struct file *file)
 {
     return file->promised > 0;
@@ -316,6 +333,21 @@ bool file_store_has_promise(struct file_store *store, uint64_t ino)
 
     file_put(file);
     return has;
+}
+
+bool file_store_is_behind(struct file_store *store,
+                          uint64_t ino,
+                          uint64_t version)
+{
+    struct file *file = file_find(store, ino);
+    bool is = false;
+
+    if (file != NULL) {
+        LOCK_GUARD(&file->lock);
+        is = file->promised > 0 && file->base.data_version < version;
+    }
+    file_put(file);
+    return is;
 }
 
 /* ---------------------------------------------------------------- late data */

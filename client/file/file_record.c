@@ -12,7 +12,7 @@
 #include "client/api/call_step.h"
 #include "client/file/file_impl.h"
 
-/* Stored stripes leave the write memory, but their pieces stay until the
+/* Durable stripes leave the write memory, but their pieces stay until the
  * commit. A file is therefore flushed once it has this many bytes of pieces.
  * That is enough for it to count as a stream. */
 #define FILE_SIZE_MANY ((uint64_t)40 << 20)
@@ -101,7 +101,6 @@ static void save_members_locked(const struct file *file,
     saved->size = file->view.attr.size;
     saved->allocated = file->view.attr.allocated;
     saved->data_version = file->view.attr.data_version;
-    saved->truncated_size = file->view.truncated_size;
     if (file->origin != NULL) {
         saved->parent = file->origin->parent;
         saved->name = file->origin->name;

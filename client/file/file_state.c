@@ -265,23 +265,13 @@ void file_begin_flush_locked(struct file *file)
     file_check_locked(file);
 }
 
-/* Decide whether the taken data must be synced, and under which condition the
- * shard may apply it. Both follow from the same view of the file. */
-static void choose_basis_locked(enum flush_how how, struct flush_item *item)
+/* Note the state of the file on which the taken data is based. */
+static void choose_basis_locked(struct flush_item *item)
 {
     struct file *file = item->file;
 
     item->basis = file->flushing.basis;
     file->is_sent_late = item->basis.is_late;
-    EXTENT_MAP_FOR_EACH (extent, &file->flushing.map) {
-        if (extent.source->log != NULL) {
-            item->must_sync =
-                item->must_sync || how != HOW_COMMIT || item->basis.is_late ||
-                file_view_is_replaced_at(&file->view, extent.offset);
-            item->basis.must_match = !item->must_sync;
-            break;
-        }
-    }
     file->ticket_version =
         file_view_has_attr(&file->view) ? file->view.attr.data_version : 0;
     if (!item->basis.is_late) {
@@ -329,7 +319,7 @@ void file_take(struct flush_item *item, enum flush_how how, enum log_wait *wait)
     file_begin_flush_locked(file);
     state_move(&file_age_machine, &file->age_state, AGE_OLD);
     file_order_restart_timer(&file->order);
-    choose_basis_locked(how, item);
+    choose_basis_locked(item);
     item->is_inline = choose_inline_locked(how, file);
     item->is_open = file->n_writers > 0;
     item->is_promised = file->flushing.promised > 0;

@@ -24,11 +24,10 @@ enum file_state {
     FILE_IN_DOUBT, /* the shard may or may not have committed `flushing` */
 };
 
-/* The guarantee that a flush provides. */
+/* How a flush commits the data. In each case that makes it durable. */
 enum flush_how {
-    HOW_COMMIT, /* the data is visible to other mounts */
-    HOW_SYNC,   /* also sync the blocks; the commit is always durable */
-    HOW_INLINE, /* as HOW_SYNC, but inline small writes: file_inline.c */
+    HOW_COMMIT,
+    HOW_INLINE, /* small writes go inline: file_inline.c */
     HOW_DEFER,  /* inline, with file_commit.is_deferred */
 };
 

@@ -1,4 +1,4 @@
-/* The file store of a mount: setup, background writeback and memory limits. */
+/* The file store of a mount: setup and background writeback. */
 #include <assert.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -8,22 +8,18 @@
 #include "common/object/stripe.h"
 
 #include "client/file/file_handover.h"
+#include "client/file/file_memory.h"
 #include "client/file/file_writeback.h"
 #include "client/file/flush_batch.h"
 #include "client/ledger/ledger.h"
 
 #define CACHE_SIZE_MIN ((uint64_t)32 << 20)
 
-/* Default age at which dirty data is written back, and age at which committed
- * blocks are synced. */
+/* Default age at which dirty data is written back. */
 #define WRITEBACK_DEFAULT_MS 1000
-#define UNSYNCED_MS_MAX      500
 
 /* Minimum interval between messages about background failures. */
 #define LOG_PERIOD_MS 10000
-
-/* How long to wait for buffers that the network still holds. */
-#define RELEASE_WAIT_MS 1000
 
 /* How long after the last write the ledger returns its free memory. */
 #define TRIM_AFTER_MS 30000
@@ -36,39 +32,39 @@ struct policy_env {
 
 /* ---------------------------------------------------------------- writeback */
 
-/* Commit a batch of the files that are dirty since `before_ms` or earlier, and
- * all older ones. `*ret_n` is their number. */
-static struct flush_result commit_oldest(struct file_store *store,
-                                         int64_t before_ms,
-                                         enum log_wait wait,
-                                         size_t *ret_n)
+/* Commit a batch of the files that are due, and all older ones. `*ret_n` is
+ * their number. */
+static struct flush_result commit_due(struct file_store *store,
+                                      int64_t now_ms,
+                                      size_t *ret_n)
 {
-    const struct file_selection wanted = { .shard = UINT32_MAX,
-                                           .before_ms = before_ms,
-                                           .max = FLUSH_FILES_MAX,
-                                           .omits_stuck =
-                                               wait == LOG_WAIT_BRIEF };
+    const struct file_selection wanted = {
+        .shard = UINT32_MAX,
+        .before_ms = now_ms - store->config.writeback_ms,
+        .max = FLUSH_FILES_MAX,
+        .omits_stuck = true
+    };
     struct file_list list = file_list_collect(store, wanted);
 
     *ret_n = list.n;
-    return flush_list(store, list, HOW_COMMIT, wait);
+    return flush_list(store, list, HOW_COMMIT, LOG_WAIT_BRIEF);
 }
 
-static void log_failure(struct log_limit *limit, const char *what, int rc)
+static void log_failure(struct file_store *store, struct flush_result result)
 {
+    int rc = result.outcome == FLUSH_STALLED ? -EHOSTUNREACH : result.error;
     uint64_t dropped;
 
-    if (log_limit_allow(limit, LOG_PERIOD_MS, &dropped)) {
-        log_warn("%s error=\"%s\" more=%llu", what, err_text(rc),
+    if (log_limit_allow(&store->flush_limit, LOG_PERIOD_MS, &dropped)) {
+        log_warn("data writeback failed error=\"%s\" more=%llu", err_text(rc),
                  (unsigned long long)dropped);
     }
 }
 
-/* A file's objects are listed as unsynced before the file becomes clean. */
 bool file_store_has_unsaved(struct file_store *store)
 {
     LOCK_GUARD(&store->lock);
-    return !TAILQ_EMPTY(&store->dirty) || !unsynced_is_empty(&store->unsynced);
+    return !TAILQ_EMPTY(&store->dirty);
 }
 
 /* The stuck file that has waited longest, with a reference; or NULL. */
@@ -125,49 +121,25 @@ static int64_t trim_when_idle(struct file_store *store)
     return WORKER_NO_TIMER;
 }
 
-/* A worker_step: commit the data that is due, and sync committed blocks. */
+/* A worker_step: commit the data that is due, and make room for more. */
 static int64_t write_back(void *context)
 {
     struct file_store *store = context;
     int64_t now_ms = clock_mono_ms();
     struct flush_result result;
     size_t n;
-    int rc;
 
     do {
-        result = commit_oldest(store, now_ms - store->config.writeback_ms,
-                               LOG_WAIT_BRIEF, &n);
+        result = commit_due(store, now_ms, &n);
     } while (result.outcome == FLUSH_OK && n >= FLUSH_FILES_MAX);
+    if (result.outcome == FLUSH_OK) {
+        result = file_memory_write_behind(store);
+    }
     result = flush_result_combine(result, retry_stuck(store));
     if (result.outcome != FLUSH_OK) {
-        log_failure(&store->flush_limit, "data writeback failed",
-                    result.outcome == FLUSH_STALLED ? -EHOSTUNREACH
-                                                    : result.error);
-    }
-    rc = unsynced_write_back(&store->unsynced, now_ms - UNSYNCED_MS_MAX);
-    if (rc != 0) {
-        log_failure(&store->sync_limit, "cannot make data durable", rc);
+        log_failure(store, result);
     }
     return trim_when_idle(store);
-}
-
-/* ------------------------------------------------------------------- memory */
-
-int file_store_wait_memory(struct file_store *store, uint64_t changes)
-{
-    uint64_t before = write_memory_used(store->memory);
-    size_t n;
-    int rc;
-
-    if (write_memory_wait(store->memory, changes)) {
-        return 0;
-    }
-    rc = commit_oldest(store, INT64_MAX, LOG_WAIT_FULL, &n).error;
-    write_memory_made_room(store->memory);
-    if (n == 0) {
-        write_memory_wait_release(store->memory, RELEASE_WAIT_MS);
-    }
-    return write_memory_used(store->memory) < before ? 0 : rc;
 }
 
 /* --------------------------------------------------------------------- life */
@@ -294,7 +266,6 @@ void file_store_free(struct file_store *store)
     io_window_free(store->env.window);
     io_window_free(store->reads);
     read_cache_free(store->cache);
-    unsynced_close(&store->unsynced);
     write_memory_free(store->memory);
     hash_table_close(&store->files);
     (void)pthread_mutex_destroy(&store->lock);
@@ -325,7 +296,6 @@ int file_store_new(const struct file_store_config *config,
     store->config = *config;
     (void)pthread_mutex_init(&store->lock, NULL);
     TAILQ_INIT(&store->dirty);
-    unsynced_init(&store->unsynced, config->meta, config->objio);
     rc = init_parts(store);
     if (rc == 0) {
         rc = file_store_start(store);
@@ -495,11 +465,9 @@ void file_store_abandon(struct file_store *store)
 int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 {
     int rc = flush_list(store, file_list_collect(store, FILES_ALL_DIRTY),
-                        HOW_SYNC, LOG_WAIT_FULL)
+                        HOW_COMMIT, LOG_WAIT_FULL)
                  .error;
-    int sync_rc = unsynced_sync(&store->unsynced, UNSYNCED_ALL);
 
-    rc = rc != 0 ? rc : sync_rc;
     *ret_lost = rc != 0 ? count_pending(store) : 0;
     return rc;
 }
@@ -507,19 +475,13 @@ int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 int file_store_try_sync(struct file_store *store)
 {
     struct flush_result result =
-        flush_list(store, file_list_collect(store, FILES_ALL_DIRTY), HOW_SYNC,
+        flush_list(store, file_list_collect(store, FILES_ALL_DIRTY), HOW_COMMIT,
                    LOG_WAIT_BRIEF);
-    int rc = result.error;
 
-    if (result.outcome == FLUSH_STALLED ||
-        (rc == 0 && unsynced_write_back(&store->unsynced, INT64_MAX) != 0)) {
-        return -EAGAIN;
-    }
-    /* What is left has lost blocks, and must be rebuilt or reported. */
-    return rc != 0 ? rc : unsynced_sync(&store->unsynced, UNSYNCED_ALL);
+    return result.outcome == FLUSH_STALLED ? -EAGAIN : result.error;
 }
 
 uint64_t file_store_n_losses(struct file_store *store)
 {
-    return store->n_losses + unsynced_n_lost(&store->unsynced);
+    return store->n_losses;
 }

@@ -13,7 +13,6 @@
 #include "client/data/fetch.h"
 #include "client/data/read_cache.h"
 #include "client/data/stripe_log.h"
-#include "client/data/unsynced.h"
 #include "client/file/file.h"
 
 /* A bit for the policy of file_store_env(), which is never stored. Blocks are
@@ -22,7 +21,7 @@
 #define LARGE_BLOCK_FACTOR 4u
 #define LARGE_STRIPE_MAX   (4u << 20) /* data bytes */
 
-/* How often `writeback` runs while data is dirty or not yet durable. */
+/* How often `writeback` runs while data is dirty. */
 #define FILE_STORE_TICK_MS 250
 
 struct file_store {
@@ -32,7 +31,6 @@ struct file_store {
     struct io_window *reads HINT;        /* owned */
     struct write_memory *memory REBUILT; /* owned */
     struct read_cache *cache CACHED;     /* owned */
-    struct unsynced unsynced SAVED_AS(object);
     int64_t retry_ms HINT; /* when writeback next retries a stuck file */
     _Atomic bool is_failing TRANSIENT;  /* the last commit attempt failed */
     _Atomic uint64_t n_dirtied REBUILT; /* the last dirty_number */
@@ -48,25 +46,20 @@ struct file_store {
     _Atomic uint64_t n_extents_fetched HINT;
     _Atomic uint64_t n_commits REBUILT;     /* the last file_commit.id */
     _Atomic uint64_t recorded_size REBUILT; /* the sum over the files */
+    _Atomic uint64_t written_size HINT;     /* see file_memory.c */
+    _Atomic uint64_t closed_since HINT;     /* of the latest promised file */
     int64_t trim_ms HINT; /* when writeback trims the ledger */
     struct worker writeback;
     _Atomic int64_t delayed_ms HINT; /* when an fsync last met closed files */
     /* Until then, closes limit their backlog. */
     _Atomic int64_t eager_until_ms HINT;
-    struct log_limit flush_limit; /* for writeback failures */
-    struct log_limit sync_limit;  /* for background sync failures */
-    pthread_mutex_t lock;         /* guards all below */
+    struct log_limit flush_limit;                  /* for writeback failures */
+    pthread_mutex_t lock;                          /* guards all below */
     TAILQ_HEAD(, file_order) dirty SAVED_AS(file); /* counted, oldest first */
     uint64_t followed REBUILT;          /* the greatest file_order.follows */
     struct hash_table policies REBUILT; /* owned: never shrinks */
     struct hash_table files REBUILT;    /* by inode number */
 };
-
-/* Wait until write memory may be available, flushing files to free some if
- * necessary. No lock may be held. Errors: those of the flush, if it freed
- * nothing */
-MUST_CHECK int file_store_wait_memory(struct file_store *store,
-                                      uint64_t changes);
 
 /* The parameters for creating objects of the policy. Borrowed; valid as long as
  * the store. Returns NULL when out of memory. */

@@ -120,13 +120,6 @@ void file_view_commit(struct file_view *view,
     file_view_set_attr(view, attr);
 }
 
-void file_view_note_removal(struct file_view *view)
-{
-    if (view->attr.allocated > 0) {
-        view->truncated_size = MAX(view->truncated_size, view->attr.size);
-    }
-}
-
 void file_view_cut(struct file_view *view,
                    uint64_t from,
                    uint64_t to,
@@ -134,9 +127,6 @@ void file_view_cut(struct file_view *view,
 {
     struct map_extent first;
 
-    if (from < to) {
-        file_view_note_removal(view);
-    }
     if (file_view_has_layout(view) &&
         attr->data_version != view->layout_version) {
         /* The version increment must come from this change. If the change had
@@ -176,16 +166,6 @@ uint64_t file_view_size(const struct file_view *view)
 int64_t file_view_ctime(const struct file_view *view)
 {
     return MAX(view->attr.ctime_ns, view->flushing->set.ctime_ns);
-}
-
-/* Holes count as data, so that the layout need not be known. The rest of the
- * last block counts because the kernel reads whole pages: an unreadable append
- * there would make the bytes before it unreadable too. */
-bool file_view_is_replaced_at(const struct file_view *view, uint64_t offset)
-{
-    return !file_view_has_attr(view) || offset < view->truncated_size ||
-           (view->attr.allocated > 0 &&
-            offset - offset % FILE_BLOCK_SIZE < view->attr.size);
 }
 
 void file_overlay_attr(struct file *file, struct file_attr *attr)

@@ -50,7 +50,6 @@ struct file_view {
     uint64_t layout_version CACHED; /* data version of layout */
     uint64_t layout_base CACHED;    /* see layout_fetch.c */
     uint64_t fetched_size CACHED;   /* file size when layout was fetched */
-    uint64_t truncated_size;        /* largest size before a local truncation */
     /* Of the first page that is being fetched. */
     uint64_t loading_offset TRANSIENT;
     pthread_cond_t changed; /* signaled when that becomes LOADING_NONE */
@@ -76,10 +75,6 @@ uint64_t file_view_size(const struct file_view *view);
 
 /* The latest ctime that is known, apart from that of `active`. */
 int64_t file_view_ctime(const struct file_view *view);
-
-/* Whether data written at `offset` must be durable before it is committed,
- * because its loss would take durable data with it. */
-bool file_view_is_replaced_at(const struct file_view *view, uint64_t offset);
 
 /* Whether the generation removes or overwrites committed data. */
 bool file_view_is_destroyed_by(const struct file_view *view,
@@ -127,9 +122,6 @@ void file_view_cut(struct file_view *view,
                    uint64_t from,
                    uint64_t to,
                    const struct file_attr *attr);
-
-/* Committed data is being removed. What is written in its place replaces it. */
-void file_view_note_removal(struct file_view *view);
 
 /* Start a layout, with no byte known yet, of the file as `attr` describes it.
  * The old one must have been dropped. */

@@ -14,8 +14,8 @@
  * lock, removes the obstacle, and tries again:
  *
  * - The file's size or first extents are not cached. It fetches them.
- * - The write memory is used up. It waits, or flushes the oldest files. If the
- *   nodes have refused this file's data, it fails with -ENOSPC instead.
+ * - The write memory is used up. It waits, or frees some (file_memory.c). If
+ * the nodes have refused this file's data, it fails with -ENOSPC instead.
  * - Pinned data would grow beyond what can stay in memory. It flushes the file.
  *
  * A write also fails if earlier data of the file could not be stored or was
@@ -28,6 +28,7 @@
 
 #include "client/api/call_step.h"
 #include "client/file/file_impl.h"
+#include "client/file/file_memory.h"
 
 /* A longer write is done in pieces; each of them is all or nothing. */
 #define PIECE_MAX ((size_t)1 << 20)
@@ -331,7 +332,7 @@ static int write_piece(struct file *file,
         } else if (rc == -EAGAIN || rc == NEED_FLUSH) {
             (void)pthread_mutex_unlock(&file->lock);
             rc = rc == NEED_FLUSH ? file_flush_keep_errors(file)
-                                  : file_store_wait_memory(store, changes);
+                                  : file_memory_wait(store, changes);
             (void)pthread_mutex_lock(&file->lock);
         } else {
             break;
@@ -341,6 +342,7 @@ static int write_piece(struct file *file,
     backlog = backlog_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
     if (rc == 0) {
+        file_memory_note_write(store, request->length);
         limit_backlog(file, backlog);
     }
     return rc;

@@ -18,7 +18,6 @@ struct flush_item {
     struct file *file;        /* borrowed; its flush_lock is held */
     struct file_view *view;   /* borrowed: the file's */
     struct file_order *order; /* borrowed: the file's */
-    bool must_sync;           /* sync the blocks even if they replace nothing */
     bool was_refused; /* the shard has refused its objects, which are copied */
 
     /* Set by file_take(), except for is_dropped. */
@@ -32,6 +31,8 @@ struct flush_item {
     struct file_basis basis;
 
     /* Set by the later steps. */
+    bool is_awaited;      /* see session_awaiting() */
+    uint64_t op_position; /* of its commit */
     size_t first_extent;
     size_t n_extents;
     struct commit_ticket *ticket; /* borrowed, if its commit is in doubt */

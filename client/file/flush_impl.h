@@ -1,4 +1,4 @@
-/* Private to flush_batch.c and flush_store.c. */
+/* Private to flush_batch.c, flush_store.c and flush_commit.c. */
 #pragma once
 
 #include "client/file/flush_batch.h"
@@ -12,7 +12,7 @@ struct flush_object {
     bool is_live;            /* extents refer to it */
     bool is_packed;          /* its bytes are committed as part of the pack */
     uint64_t pack_offset;    /* of its bytes in the pack */
-    uint32_t info_index;     /* in the commit's objects, or NO_INDEX */
+    uint32_t info_index;     /* in the commits' objects, or NO_INDEX */
 };
 
 struct flush {
@@ -24,16 +24,11 @@ struct flush {
     struct flush_object *objects; /* owned; the tag of a log object is its index
                                      here */
     size_t n_objects;
-    struct log_object *pack; /* counted, or NULL */
-    uint32_t pack_index;     /* in objects */
-    struct extent *extents;  /* owned: what is to be committed */
-    size_t n_extents;
-    struct object_info *infos;    /* owned: objects to be committed */
-    size_t n_infos;               /* at most n_objects */
-    uint64_t op_position;         /* see struct file_commit */
-    uint64_t session;             /* under which the data was taken */
-    uint64_t id;                  /* file_commit.id */
-    struct commit_ticket *ticket; /* counted: the commit is in doubt; or NULL */
+    struct log_object *pack;       /* counted, or NULL */
+    uint32_t pack_index;           /* in objects */
+    uint64_t op_position;          /* see struct file_commit */
+    uint64_t session;              /* under which the data was taken */
+    struct flush_commits *commits; /* owned, or NULL: see flush_commit.c */
 };
 
 /* Add an object of the item. Errors: -ENOMEM */
@@ -41,9 +36,18 @@ MUST_CHECK int flush_add_object(struct flush *flush,
                                 struct log_object *log,
                                 struct flush_item *item);
 
+/* The object that holds the source's data. */
+struct flush_object *flush_object_of(struct flush *flush,
+                                     const struct source *source);
+
 /* Whether an object has the pool of its file. */
 bool flush_is_in_pool(const struct flush_object *object);
 
-/* Store the objects, and sync those that need it. Items for which that fails
+/* Store the objects, and sync them. Items for which that fails
  * get an error, or are marked to go inline. */
 void flush_store(struct flush *flush);
+
+/* Commit the items that have not failed. Their tickets last until
+ * flush_commit_close(), which follows when the files have finished. */
+void flush_commit(struct flush *flush);
+void flush_commit_close(struct flush *flush);

@@ -1,5 +1,7 @@
-/* The step of a flush that puts its data on the nodes. */
+/* The step of a flush that puts its data on the nodes, and makes it durable. */
 #include <errno.h>
+
+#include "common/feature.h"
 
 #include "client/file/flush_impl.h"
 
@@ -21,8 +23,8 @@ static int pack_object(struct flush *flush, struct flush_object *object)
         return 0;
     }
     if (flush->pack == NULL) {
-        rc = log_object_new(env, file_pool(object->item->file), NULL,
-                            &flush->pack);
+        rc = log_object_new_unkept(env, file_pool(object->item->file),
+                                   &flush->pack);
     }
     if (rc != 0) {
         return rc;
@@ -33,6 +35,18 @@ static int pack_object(struct flush *flush, struct flush_object *object)
         object->is_packed = rc == 0;
     }
     return rc;
+}
+
+/* A file with a commit of its own is packed only if the shard would refuse that
+ * commit once the files of the earlier ones have been removed, and the pack has
+ * become garbage. */
+static bool may_pack(const struct flush *flush, const struct flush_item *item)
+{
+    return !file_has_failed(item->file) &&
+           (item->op_position == flush->op_position ||
+            session_feature_level(flush->store->config.session,
+                                  file_shard(item->file)) >=
+                FEATURE_LEVEL_NARROW);
 }
 
 /* Pack the short objects of several files into one. Objects that cannot be
@@ -46,7 +60,7 @@ static void pack_objects(struct flush *flush)
 
     for (size_t i = 0; i < n && rc == 0; i++) {
         if (flush->objects[i].is_live &&
-            !file_has_failed(flush->objects[i].item->file)) {
+            may_pack(flush, flush->objects[i].item)) {
             rc = pack_object(flush, &flush->objects[i]);
         }
     }
@@ -139,8 +153,7 @@ static int make_durable(const struct flush *flush, struct flush_object *object)
                       : rc;
 }
 
-/* Sync the objects of the items that need it; an item whose sync fails is not
- * committed. */
+/* An item whose sync fails is not committed (W7). */
 static void sync_objects(struct flush *flush)
 {
     int transient_rc = 0; /* the other syncs would time out too */
@@ -150,7 +163,7 @@ static void sync_objects(struct flush *flush)
         struct flush_item *item = object->item;
         int rc = transient_rc;
 
-        if (!object->is_live || !item->must_sync || !flush_item_is_ok(item)) {
+        if (!object->is_live || !flush_item_is_ok(item)) {
             continue;
         }
         if (rc == 0) {
@@ -207,7 +220,6 @@ void flush_store(struct flush *flush)
     }
     if (is_hopeless || (is_pinned && !flush_item_is_ok(item))) {
         item->is_inline = true;
-        item->basis.must_match = false;
         item->result = flush_result_of(0);
     }
 }

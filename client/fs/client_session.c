@@ -224,6 +224,14 @@ static bool name_taken(void *context, uint64_t parent, uint64_t ino)
     return !is_used && file_store_has_promise(client->files, ino);
 }
 
+/* session_config.is_behind */
+static bool is_behind(void *context, uint64_t ino, uint64_t version)
+{
+    const struct client *client = context;
+
+    return file_store_is_behind(client->files, ino, version);
+}
+
 static void invalidate_entries(struct client *client,
                                uint64_t parent,
                                uint64_t ino)
@@ -437,6 +445,7 @@ int client_open_session(struct client *client, struct errmsg *msg)
         .name_taken = name_taken,
         .arrived = arrived,
         .flush_deferred = client_flush_deferred,
+        .is_behind = is_behind,
         .keep_promises = keep_promises,
         .alive = alive,
         .lost = lost,

@@ -427,8 +427,8 @@ static int link_draft(struct client *client,
         rc = leases_flush_inode(client->leases, body->ino);
     }
     if (rc == 0) {
-        rc = defers ? file_prepare_replace(file, &version)
-                    : file_sync_to_replace(file);
+        rc = defers ? file_prepare_name(file, false, &version)
+                    : file_fsync(file);
     }
     body->draft_version = version != 0 ? version : 1;
     if (rc == 0) {

@@ -8,8 +8,10 @@
  * tried with RENAME_NOREPLACE.
  *
  * Under leases, the commit of a small new file, with its bytes,
- * is deferred with the rename. The shard refuses the rename unless the file has
- * the data version that this commit gives it. */
+ * is deferred with the rename. A larger file that its close has promised stays
+ * pending, and the deferred rename *awaits* its commit, so many such files
+ * share one sync. Either way the shard refuses the rename unless the file has
+ * the data version that the commit gives it. */
 #include <inttypes.h>
 
 #include "cluster/meta/ino.h"
@@ -149,7 +151,7 @@ static int submit_rename(struct client *client,
     return rc;
 }
 
-/* Make the data of the renamed file durable, with file_prepare_replace() if
+/* Make the data of the renamed file durable, with file_prepare_name() if
  * `ret_version` is not NULL. */
 static int sync_source(struct client *client,
                        uint64_t ino,
@@ -167,8 +169,8 @@ static int sync_source(struct client *client,
         Gabion__Attr attr;
 
         (void)fs_attr_cached(inode, &attr); /* passes on the data version */
-        rc = ret_version != NULL ? file_prepare_replace(file, ret_version)
-                                 : file_sync_to_replace(file);
+        rc = ret_version != NULL ? file_prepare_name(file, true, ret_version)
+                                 : file_fsync(file);
         file_compact(file, true);
         inode_close(inode);
     }
@@ -245,7 +247,7 @@ static bool is_in_one_shard(const struct client *client,
 }
 
 /* A rename across shards cannot check the data version, so its file's commit is
- * never deferred. Errors: as leases_apply() and file_prepare_replace() */
+ * never deferred. Errors: as leases_apply() and file_prepare_name() */
 static int prepare_replace(struct client *client,
                            struct rename *rename,
                            Gabion__Rename *body)

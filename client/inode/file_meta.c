@@ -264,6 +264,7 @@ const struct file_meta file_meta_rpc_calls = {
     .pool = pool_of,
     .get_layout = get_layout,
     .commit = file_meta_commit,
+    .commit_parts = file_meta_commit_parts,
     .pack = pack,
     .set_size = set_size,
     .allocate = allocate,

@@ -63,3 +63,9 @@ void file_meta_revalidate(struct file *file, const Gabion__Attr *attr);
 MUST_CHECK int file_meta_commit(struct file_meta *base,
                                 const struct file_commit *what,
                                 struct file_attr *ret_attrs);
+
+/* file_meta.commit_parts */
+void file_meta_commit_parts(struct file_meta *base,
+                            struct file_commit_part *parts,
+                            size_t n,
+                            uint64_t op_position);

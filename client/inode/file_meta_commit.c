@@ -125,7 +125,6 @@ static Gabion__FileWrite *encode_write(struct space *space,
     to->mtime_ns = from->mtime_ns;
     to->ctime_ns = from->set.ctime_ns;
     to->is_late = from->basis.is_late;
-    to->is_copy = from->basis.must_match;
     to->known_version = from->basis.data_version;
     to->known_attr_version = from->basis.attr_version;
     to->known_mtime_ns = from->basis.mtime_ns;
@@ -219,106 +218,155 @@ static bool is_for_shard(const struct file_meta_rpc *meta,
     return is || meta_client_slots_version(meta->meta) == 0;
 }
 
-/* Submit the op of a commit, and hand out a ticket if it ends in doubt. */
-static int submit_with_ticket(struct file_meta_rpc *meta,
-                              const struct file_commit *what,
-                              Gabion__Op *op,
-                              struct session_result *ret_result)
+/* A commit that is being submitted. */
+struct sending {
+    Gabion__Op op;
+    struct inode_change *changes; /* owned, one per write; or NULL */
+    struct commit_ticket *ticket; /* counted, or NULL */
+};
+
+/* end_sending() must follow, also after an error. */
+static int begin_sending(struct file_meta_rpc *meta,
+                         uint32_t shard,
+                         const struct file_commit *what,
+                         struct sending *sending)
 {
-    uint32_t shard = meta_client_shard(meta->meta, what->writes[0].ino);
-    struct commit_ticket *ticket = NULL;
     int rc = 0;
 
+    sending->changes = calloc(what->n_writes, sizeof *sending->changes);
+    if (sending->changes == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < what->n_writes; i++) {
+        const struct file_write *write = &what->writes[i];
+        struct inode_change *change = &sending->changes[i];
+        uint64_t last = session_commit_position(meta->session, write->ino,
+                                                what->op_position);
+
+        inode_change_begin_before(meta->inodes, write->ino, last, change);
+        change->has_extents = write->n_extents + count_holes(write) > 0;
+    }
     if (!is_for_shard(meta, what, shard)) {
         return -ERR_SLOT_MOVED;
     }
-    op->session = what->session;
-    op->is_granted = what->is_promised;
+    sending->op.session = what->session;
+    sending->op.is_granted = what->is_promised;
     if (what->ret_ticket != NULL) {
-        rc = commit_ticket_new(meta->session, shard, what->session, &ticket);
+        rc = commit_ticket_new(meta->session, shard, what->session,
+                               &sending->ticket);
     }
-    if (ticket != NULL) {
-        commit_ticket_record(ticket, op, what->id);
-    }
-    if (rc == 0) {
-        const struct session_commit commit = { shard, op, what->op_position,
-                                               what->destroys ? what->n_losses
-                                                              : UINT64_MAX };
-
-        rc = session_submit_writes(meta->session, &commit, ret_result);
-    }
-    /* -ESTALE, -EUCLEAN and -ERR_SLOT_MOVED are results of the op itself. Other
-     * errors may only be those of the last attempt to send it. */
-    if (ticket != NULL && rc != 0 && rc != -ESTALE && rc != -EUCLEAN &&
-        rc != -ERR_SLOT_MOVED && op->sequence != 0) {
-        commit_ticket_set_in_doubt(ticket, op->sequence);
-        *what->ret_ticket = ticket;
-    } else if (ticket != NULL) {
-        commit_ticket_set_result(ticket, rc == 0);
-        commit_ticket_unref(ticket);
+    if (sending->ticket != NULL) {
+        commit_ticket_record(sending->ticket, &sending->op, what->id);
     }
     return rc;
 }
 
-static int submit_commit(struct file_meta_rpc *meta,
-                         Gabion__Op *op,
-                         const struct file_commit *what,
-                         struct file_attr *ret_attrs)
+/* Hand out the ticket if the commit has ended in doubt. */
+static void end_ticket(const struct sending *sending,
+                       const struct file_commit *what,
+                       int rc)
 {
-    struct session_result result = { NULL, NULL };
-    size_t n = what->n_writes;
-    struct inode_change *changes = calloc(n, sizeof *changes);
-    int rc;
-
-    if (changes == NULL) {
-        return -ENOMEM;
+    /* -ESTALE, -EUCLEAN and -ERR_SLOT_MOVED are results of the op itself. Other
+     * errors may only be those of the last attempt to send it. */
+    if (rc != 0 && rc != -ESTALE && rc != -EUCLEAN && rc != -ERR_SLOT_MOVED &&
+        sending->op.sequence != 0) {
+        commit_ticket_set_in_doubt(sending->ticket, sending->op.sequence);
+        *what->ret_ticket = sending->ticket;
+    } else {
+        commit_ticket_set_result(sending->ticket, rc == 0);
+        commit_ticket_unref(sending->ticket);
     }
-    for (size_t i = 0; i < n; i++) {
-        const struct file_write *write = &what->writes[i];
-        uint64_t last = session_commit_position(meta->session, write->ino,
-                                                what->op_position);
+}
 
-        inode_change_begin_before(meta->inodes, write->ino, last, &changes[i]);
-        changes[i].has_extents = write->n_extents + count_holes(write) > 0;
+static void end_sending(const struct sending *sending,
+                        const struct session_result *result,
+                        const struct file_commit_part *part)
+{
+    const struct file_commit *what = &part->commit;
+
+    if (sending->ticket != NULL) {
+        end_ticket(sending, what, part->rc);
     }
-    rc = submit_with_ticket(meta, what, op, &result);
-    for (size_t i = 0; i < n; i++) {
+    for (size_t i = 0; sending->changes != NULL && i < what->n_writes; i++) {
         const Gabion__Attr *attr =
-            session_result_attr(&result, what->writes[i].ino);
+            session_result_attr(result, what->writes[i].ino);
 
-        inode_change_end(&changes[i], attr);
-        if (rc == 0) {
-            ret_attrs[i] = fs_data_attr(attr);
+        inode_change_end(&sending->changes[i], attr);
+        if (part->rc == 0) {
+            part->ret_attrs[i] = fs_data_attr(attr);
         }
     }
-    if (rc == 0 && what->ret_last_write != NULL) {
+    if (part->rc == 0 && what->ret_last_write != NULL) {
+        assert(result->op != NULL);
         *what->ret_last_write =
-            (struct file_last_write){ result.op->written_version,
-                                      result.op->is_own_write };
+            (struct file_last_write){ result->op->written_version,
+                                      result->op->is_own_write };
     }
-    free(changes);
-    session_result_clear(&result);
-    return rc;
+    free(sending->changes);
+}
+
+void file_meta_commit_parts(struct file_meta *base,
+                            struct file_commit_part *parts,
+                            size_t n,
+                            uint64_t op_position)
+{
+    struct file_meta_rpc *meta = (struct file_meta_rpc *)base;
+    uint32_t shard = meta_client_shard(meta->meta, parts->commit.writes->ino);
+    struct sending *sendings = calloc(n, sizeof *sendings);
+    struct session_commit *commits = calloc(n, sizeof *commits);
+    size_t n_begun = 0;
+    int rc = sendings != NULL && commits != NULL ? 0 : -ENOMEM;
+
+    for (; rc == 0 && n_begun < n; n_begun++) {
+        const struct file_commit *what = &parts[n_begun].commit;
+        Gabion__Op *op = &sendings[n_begun].op;
+
+        gabion__op__init(op);
+        op->body_case = GABION__OP__BODY_COMMIT_WRITES;
+        commits[n_begun] = (struct session_commit){
+            .op = op,
+            .last = what->op_position,
+            .losses_max = what->destroys ? what->n_losses : UINT64_MAX
+        };
+        rc = file_meta_encode_commit(meta, what, &op->commit_writes);
+        rc =
+            rc != 0 ? rc : begin_sending(meta, shard, what, &sendings[n_begun]);
+    }
+    if (rc == 0) {
+        session_submit_writes(meta->session, shard, op_position, commits, n);
+    }
+    for (size_t i = 0; i < n; i++) {
+        parts[i].rc = rc != 0 ? rc : commits[i].rc;
+    }
+    for (size_t i = 0; i < n_begun; i++) {
+        end_sending(&sendings[i], &commits[i].result, &parts[i]);
+    }
+    for (size_t i = 0; i < n_begun; i++) {
+        session_result_clear(&commits[i].result);
+        free(sendings[i].op.commit_writes);
+    }
+    free(sendings);
+    free(commits);
 }
 
 /* After a slot has moved, a flush must regroup its files and copy its objects.
  * Any other commit, such as an empty one, simply follows the file. */
 static int submit_routed(struct file_meta_rpc *meta,
-                         const Gabion__Op *op,
                          const struct file_commit *what,
                          struct file_attr *ret_attrs)
 {
+    struct file_commit_part part = { *what, ret_attrs, 0 };
     int64_t deadline_ms = meta_client_deadline_ms(meta->meta);
     bool follows =
         what->ret_ticket == NULL && what->n_writes == 1 && what->n_objects == 0;
 
     for (;;) {
         uint64_t version = meta_client_slots_version(meta->meta);
-        Gabion__Op attempt = *op;
-        int rc = submit_commit(meta, &attempt, what, ret_attrs);
+        int rc;
 
-        if (rc != -ERR_SLOT_MOVED || !follows) {
-            return rc;
+        file_meta_commit_parts(&meta->base, &part, 1, what->op_position);
+        if (part.rc != -ERR_SLOT_MOVED || !follows) {
+            return part.rc;
         }
         rc = meta_client_await_slots(meta->meta, version, deadline_ms);
         if (rc != 0) {
@@ -400,13 +448,15 @@ int file_meta_commit(struct file_meta *base,
 {
     struct file_meta_rpc *meta = (struct file_meta_rpc *)base;
     Gabion__Op op = GABION__OP__INIT;
-    int rc = file_meta_encode_commit(meta, what, &op.commit_writes);
+    int rc;
 
-    op.body_case = GABION__OP__BODY_COMMIT_WRITES;
-    if (rc == 0 && what->n_writes > 0) {
-        rc = what->is_deferred ? defer_commit(meta, &op, what, ret_attrs)
-                               : submit_routed(meta, &op, what, ret_attrs);
+    assert(what->n_writes > 0);
+    if (!what->is_deferred) {
+        return submit_routed(meta, what, ret_attrs);
     }
+    op.body_case = GABION__OP__BODY_COMMIT_WRITES;
+    rc = file_meta_encode_commit(meta, what, &op.commit_writes);
+    rc = rc != 0 ? rc : defer_commit(meta, &op, what, ret_attrs);
     free(op.commit_writes);
     return rc;
 }

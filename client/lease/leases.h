@@ -222,7 +222,7 @@ bool leases_has(struct leases *leases, uint64_t directory);
  *
  * A SetAttr changes only the mode, owner and times. A Rename replaces a name
  * only if its `ino` is set, and its `data_version` is then that of
- * file_prepare_replace(), or 0.
+ * file_prepare_name(), or 0.
  * Errors: -ERR_NEEDS_SHARD, -ENOMEM; those of the system call and of
  * leases_flush() */
 MUST_CHECK int leases_apply(struct leases *leases,

@@ -60,6 +60,9 @@ struct session_config {
      * deferred op affects, before an op on its locks, lease or atime, and by
      * session_flush_all(). NULL if nothing is deferred. */
     int (*flush_deferred)(void *context, uint64_t ino);
+    /* Whether the file has promised data, and is below this data version
+     * without it. NULL if nothing is deferred. */
+    bool (*is_behind)(void *context, uint64_t ino, uint64_t version);
     /* Send all promises to their shard: see session_order.h. NULL if nothing is
      * deferred. */
     int (*keep_promises)(void *context);
@@ -200,26 +203,38 @@ MUST_CHECK int session_submit_batch(struct session *session,
                                     size_t n,
                                     struct session_result *ret_result);
 
-/* A CommitWrites op on files of one shard. */
+/* A CommitWrites op. */
 struct session_commit {
-    uint32_t shard;
     Gabion__Op *op; /* borrowed */
-    uint64_t last;  /* from session_last_deferred() */
+    uint64_t last;  /* it follows the deferred ops up to this one */
     uint64_t
         losses_max; /* -ECANCELED if session_n_data_losses() exceeds this */
+    int rc;         /* set by session_submit_writes(), like the next */
+    struct session_result
+        result; /* may borrow from an earlier commit's reply */
 };
 
-/* As session_submit(), for a commit. The shard's deferred ops up to `last` are
- * sent first, the last of them in the same message: see
- * session_message_limit().
+/* As session_submit(), for `n` commits of files of one shard, in the order of
+ * their `last`. They are placed among the shard's deferred ops up to `last`,
+ * and the last of those share their message: see session_message_limit().
  *
- * The op is sent under one session only, which is `op->session` unless that is
- * 0. If that session is lost, the call fails with -EIO. The op's sequence stays
- * 0 if it was never sent. After -ERR_SLOT_MOVED a file has moved to another
- * shard, and the op has had no effect. */
-MUST_CHECK int session_submit_writes(struct session *session,
-                                     const struct session_commit *commit,
-                                     struct session_result *ret_result);
+ * Each op is sent under one session only, which is `op->session` unless that is
+ * 0. If that session is lost, it fails with -EIO. Its sequence stays 0 if it
+ * was never sent. After -ERR_SLOT_MOVED a file has moved to another shard, and
+ * after -ECANCELED another commit must come first; the op has then had no
+ * effect. */
+void session_submit_writes(struct session *session,
+                           uint32_t shard,
+                           uint64_t last,
+                           struct session_commit *commits,
+                           size_t n);
+
+/* The deferred rename that *awaits* the file's pending data, because it
+ * requires a data version above `version`; 0 if there is none. The commit of
+ * that data must precede it. */
+uint64_t session_awaiting(struct session *session,
+                          uint64_t ino,
+                          uint64_t version);
 
 /* Record at the shard that the session `number` has become idle there, or that
  * it no longer is (Idleness in metadata.proto). Needs feature level 2. Waits a

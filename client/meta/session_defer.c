@@ -24,9 +24,13 @@
  *   applied, and makes the others late ops of the new session (W3). A commit
  *   fails instead, and its flush restarts.
  * - The op's slot has moved, or another client has taken the name of a late op.
- *   take_reply() has it sent to the new shard, or under a conflict name. */
+ *   take_reply() has it sent to the new shard, or under a conflict name.
+ * - A rename arrives before the data that it awaits, whose commit has failed or
+ *   was withdrawn. The shard refuses it, and it stays first in the queue until
+ *   the file's next flush puts a commit before it. */
 #include <assert.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -38,6 +42,9 @@
 
 /* Far nodes get longer runs of unlinks. Other calls need room in the window. */
 #define UNLINKS_MAX (SEQUENCE_WINDOW_SIZE - 16)
+
+/* Sending has stopped at a rename that awaits the commit of its file. */
+#define ERR_AWAITS_DATA EINPROGRESS
 
 /* Interval at which a waiting thread checks for an interruption. */
 #define SLICE_MS 50
@@ -230,8 +237,28 @@ static void take_back(struct session *session, struct session_shard *shard)
     (void)pthread_cond_broadcast(&session->room);
 }
 
-/* Complete the first `n` ops with their results. If a thread waits for the last
- * one, it takes ownership of the reply; otherwise the reply is freed.
+/* Whether the op is to be sent again because it has overtaken its file's data.
+ * `*ret_rc` is set if it must wait. Otherwise the commit may have gone to
+ * another shard since, so the op gets one more attempt. */
+static bool was_early(const struct session *session,
+                      struct deferred *deferred,
+                      const Gabion__OpResult *result,
+                      int *ret_rc)
+{
+    const Gabion__Op *op = deferred->op;
+
+    if (result->error != EUCLEAN || !deferred->may_await ||
+        deferred->has_data || session->config.is_behind == NULL) {
+        return false;
+    }
+    deferred->has_data = !session->config.is_behind(
+        session->config.context, op->rename->ino, op->rename->data_version);
+    *ret_rc = deferred->has_data ? 0 : -ERR_AWAITS_DATA;
+    return true;
+}
+
+/* Complete the first `n` ops with their results. The first of them for which a
+ * thread waits takes ownership of the reply; otherwise the reply is freed.
  * `*ret_done` is `n`, less one if the last op is to be sent again.
  * Errors: why that op must wait */
 static int take_reply(struct session *session,
@@ -254,7 +281,8 @@ static int take_reply(struct session *session,
             session_resubmit(session, first, &repeated);
             result = &repeated;
         }
-        if (session_rename_conflict(session, first, result)) {
+        if (was_early(session, first, result, &rc) ||
+            session_rename_conflict(session, first, result)) {
             n = i;
             break;
         }
@@ -269,8 +297,7 @@ static int take_reply(struct session *session,
             break;
         }
         if (first->result != NULL) {
-            assert(!is_taken); /* only the sender waits in the queue */
-            first->result->reply = reply;
+            first->result->reply = is_taken ? NULL : reply;
             first->result->op = result;
             is_taken = true;
         }
@@ -380,22 +407,21 @@ static bool drop_cancelled(struct session *session, struct session_shard *shard)
     return is_cancelled;
 }
 
-/* The message of the first `n` ops has been rejected. If it ends with a commit
- * of promised data, that may be older than the ops before it, which must not
+/* The message of the first `n` ops has been rejected. If it has a commit of
+ * promised data, that may be older than the ops before it, which must not
  * destroy anything without it. */
 static void protect_commit(struct session *session,
                            const struct session_shard *shard,
                            size_t n)
 {
-    const struct deferred *last = TAILQ_FIRST(&shard->queue);
-
     LOCK_GUARD(&session->lock);
     assert(n > 0 && n <= shard->n_deferred);
-    while (--n > 0) {
-        last = TAILQ_NEXT(last, link);
-    }
-    if (last->result != NULL && last->op->is_granted) {
-        session_cancel_removals_locked(session, 0);
+    for (const struct deferred *next = TAILQ_FIRST(&shard->queue); n-- > 0;
+         next = TAILQ_NEXT(next, link)) {
+        if (next->result != NULL && next->op->is_granted) {
+            session_cancel_removals_locked(session, 0);
+            return;
+        }
     }
 }
 
@@ -463,31 +489,56 @@ int session_flush_all(struct session *session)
                : 0;
 }
 
-/* Send the queue up to `last`, and then the synchronous op `own`, unless NULL.
- */
+/* The synchronous ops that a sender adds to the queue. */
+struct own_ops {
+    struct session_commit *commits; /* borrowed */
+    struct deferred *entries;       /* borrowed: one for each commit */
+    size_t n;
+};
+
+/* Returns the order of the last op to send. */
+static uint64_t put_own_locked(struct session *session,
+                               struct session_shard *shard,
+                               uint64_t last,
+                               const struct own_ops *own)
+{
+    uint64_t order = 0;
+
+    for (size_t i = 0; i < own->n; i++) {
+        assert(own->commits[i].last <= last);
+        session_queue_put_locked(
+            session, shard, MAX(order, own->commits[i].last), &own->entries[i]);
+        order = own->entries[i].order;
+    }
+    return MAX(order, last);
+}
+
+/* Send the queue up to `last`, with the ops of `own` at their places.
+ * Errors: as send_front(); -ERR_AWAITS_DATA */
 static int flush_queue(struct session *session,
                        uint32_t index,
                        uint64_t last,
                        int64_t deadline_ms,
-                       struct deferred *own)
+                       const struct own_ops *own)
 {
     struct session_shard *shard = &session->shards[index];
     int rc = 0;
 
     (void)pthread_mutex_lock(&session->lock);
-    if ((own != NULL || session_queue_count_locked(shard, last) > 0) &&
+    if ((own->n > 0 || session_queue_count_locked(shard, last) > 0) &&
         (rc = begin_sending_locked(session, shard, deadline_ms)) == 0) {
-        size_t n = own != NULL
-                       ? session_queue_put_locked(session, shard, last, own)
-                       : session_queue_count_locked(shard, last);
+        size_t n;
 
-        shard->sending_last = own != NULL ? own->order : last;
+        shard->sending_last = put_own_locked(session, shard, last, own);
+        n = session_queue_count_locked(shard, shard->sending_last);
         (void)pthread_mutex_unlock(&session->lock);
         rc = send_first(session, index, n, deadline_ms);
         (void)pthread_mutex_lock(&session->lock);
-        if (own != NULL && !own->is_done) {
-            assert(rc != 0); /* or its caller would take it for applied */
-            session_queue_withdraw_locked(shard, own);
+        for (size_t i = 0; i < own->n; i++) {
+            if (!own->entries[i].is_done) {
+                assert(rc != 0); /* or its caller would take it for applied */
+                session_queue_withdraw_locked(shard, &own->entries[i]);
+            }
         }
         assert(shard->is_sending);
         shard->is_sending = false;
@@ -495,8 +546,10 @@ static int flush_queue(struct session *session,
         (void)pthread_cond_broadcast(&session->room);
     }
     (void)pthread_mutex_unlock(&session->lock);
-    return own != NULL && own->is_done ? own->rc : rc;
+    return rc;
 }
+
+static const struct own_ops no_ops;
 
 /* Send the ops up to `last` that involve the shard, whichever queue has them.
  */
@@ -508,10 +561,11 @@ static int flush_shard(struct session *session,
     uint32_t carrier;
     uint64_t diverted = session_last_diversion(session, index, &carrier);
     int rc = diverted != 0 ? flush_queue(session, carrier, MIN(last, diverted),
-                                         deadline_ms, NULL)
+                                         deadline_ms, &no_ops)
                            : 0;
 
-    return rc != 0 ? rc : flush_queue(session, index, last, deadline_ms, NULL);
+    return rc != 0 ? rc
+                   : flush_queue(session, index, last, deadline_ms, &no_ops);
 }
 
 int session_flush(struct session *session, uint32_t shard, uint64_t last)
@@ -520,14 +574,15 @@ int session_flush(struct session *session, uint32_t shard, uint64_t last)
     int first_rc = 0;
 
     if (shard != UINT32_MAX) {
-        return flush_shard(session, shard, last, deadline_ms);
+        first_rc = flush_shard(session, shard, last, deadline_ms);
     }
-    for (uint32_t i = 0; i < session->n_shards; i++) {
-        int rc = flush_queue(session, i, last, deadline_ms, NULL);
+    for (uint32_t i = 0; shard == UINT32_MAX && i < session->n_shards; i++) {
+        int rc = flush_queue(session, i, last, deadline_ms, &no_ops);
 
         first_rc = first_rc != 0 ? first_rc : rc;
     }
-    return first_rc;
+    /* The caller has tried to commit that data. */
+    return first_rc == -ERR_AWAITS_DATA ? -ETIMEDOUT : first_rc;
 }
 
 int session_flush_inode(struct session *session,
@@ -545,12 +600,16 @@ int session_flush_inode(struct session *session,
     if (with_data && session->config.flush_deferred != NULL) {
         rc = session->config.flush_deferred(session->config.context, ino);
     }
-    return rc != 0 ? rc : flush_shard(session, index, last, deadline_ms);
+    rc = rc != 0 ? rc : flush_shard(session, index, last, deadline_ms);
+    /* The data of earlier renames has been flushed, here or by the caller. Such
+     * a rename is thus concurrent with the caller's op, and may follow it. */
+    return rc == -ERR_AWAITS_DATA ? 0 : rc;
 }
 
 /* Send the ops that the commit needs, if a move has left them in the queue of
  * another shard. */
 static int flush_left_behind(struct session *session,
+                             uint32_t shard,
                              const struct session_commit *commit)
 {
     const Gabion__CommitWrites *writes = commit->op->commit_writes;
@@ -561,7 +620,7 @@ static int flush_left_behind(struct session *session,
         uint64_t ino = writes->file[i]->ino;
         uint32_t index = session_queue_of(session, ino);
 
-        if (index != commit->shard) {
+        if (index != shard) {
             rc = session_flush(
                 session, index,
                 session_last_deferred_on(session, ino, commit->last));
@@ -570,36 +629,68 @@ static int flush_left_behind(struct session *session,
     return rc;
 }
 
-int session_submit_writes(struct session *session,
-                          const struct session_commit *commit,
-                          struct session_result *ret_result)
+/* Errors: -ENOMEM. Those of the commits are in their `rc`. */
+static int submit_in_queue(struct session *session,
+                           uint32_t index,
+                           uint64_t last,
+                           struct session_commit *commits,
+                           size_t n)
 {
-    const struct session_shard *shard = &session->shards[commit->shard];
-    Gabion__Op *op = commit->op;
-    struct deferred own = { .op = op,
-                            .losses_max = commit->losses_max,
-                            .result = ret_result };
-    bool must_queue;
-    int rc = flush_left_behind(session, commit);
+    const struct own_ops own = { commits, calloc(n, sizeof *own.entries), n };
+    int rc;
 
-    *ret_result = (struct session_result){ NULL, NULL };
-    if (rc != 0) {
-        return rc;
+    if (own.entries == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < n; i++) {
+        Gabion__Op *op = commits[i].op;
+
+        op->now_ns = op->now_ns != 0 ? op->now_ns : clock_real_ns();
+        own.entries[i].op = op;
+        own.entries[i].losses_max = commits[i].losses_max;
+        own.entries[i].result = &commits[i].result;
+    }
+    rc = flush_queue(session, index, last,
+                     meta_client_deadline_ms(session->config.meta), &own);
+    rc = rc == -ERR_AWAITS_DATA ? -ECANCELED : rc;
+    for (size_t i = 0; i < n; i++) {
+        commits[i].rc = own.entries[i].is_done ? own.entries[i].rc : rc;
+        if (commits[i].rc != 0) { /* no later commit has borrowed its reply */
+            session_result_clear(&commits[i].result);
+        }
+    }
+    free(own.entries);
+    return 0;
+}
+
+void session_submit_writes(struct session *session,
+                           uint32_t shard,
+                           uint64_t last,
+                           struct session_commit *commits,
+                           size_t n)
+{
+    const struct session_shard *state = &session->shards[shard];
+    bool must_queue;
+    int rc = 0;
+
+    assert(n > 0);
+    for (size_t i = 0; i < n; i++) {
+        commits[i].result = (struct session_result){ NULL, NULL };
+        rc = rc != 0 ? rc : flush_left_behind(session, shard, &commits[i]);
+        if (rc == 0 && session->n_data_losses > commits[i].losses_max) {
+            rc = -ECANCELED;
+        }
     }
     (void)pthread_mutex_lock(&session->lock);
-    must_queue = shard->n_deferred > 0 || shard->is_sending;
+    must_queue = n > 1 || state->n_deferred > 0 || state->is_sending;
     (void)pthread_mutex_unlock(&session->lock);
-    if (session->n_data_losses > commit->losses_max) {
-        return -ECANCELED;
+    if (rc == 0 && must_queue) {
+        rc = submit_in_queue(session, shard, last, commits, n);
+    } else if (rc == 0) {
+        commits->rc =
+            session_submit_to(session, shard, commits->op, 0, &commits->result);
     }
-    if (!must_queue) {
-        return session_submit_to(session, commit->shard, op, 0, ret_result);
+    for (size_t i = 0; rc != 0 && i < n; i++) {
+        commits[i].rc = rc;
     }
-    op->now_ns = op->now_ns != 0 ? op->now_ns : clock_real_ns();
-    rc = flush_queue(session, commit->shard, commit->last,
-                     meta_client_deadline_ms(session->config.meta), &own);
-    if (rc != 0) {
-        session_result_clear(ret_result);
-    }
-    return rc;
 }

@@ -82,6 +82,7 @@ struct session_shard {
     struct deferred_queue queue;   /* owned; only the sender removes any */
     uint64_t queue_number REBUILT; /* the session of all queued ops, or 0 */
     size_t n_deferred REBUILT;
+    size_t n_awaiting REBUILT;       /* of those, with `may_await` */
     bool is_sending TRANSIENT;       /* ops that are submitted meanwhile wait */
     uint64_t sending_last TRANSIENT; /* the sender takes no later op */
     int64_t sending_since_ms TRANSIENT; /* its start, or its last reply */
@@ -144,10 +145,12 @@ struct deferred {
     uint64_t number;                        /* of the session */
     size_t n_seen REBUILT; /* of Op.seen, which only a late op sends */
     enum deferred_past past;
-    bool gets_receipt;      /* it was deferred at FEATURE_LEVEL_RECEIPTS */
-    bool has_conflict_name; /* see session_rename_conflict() */
-    bool is_cancelled;      /* it must not be sent (W2) */
-    uint64_t promised;      /* the granted bytes that it uses */
+    bool gets_receipt;       /* it was deferred at FEATURE_LEVEL_RECEIPTS */
+    bool has_conflict_name;  /* see session_rename_conflict() */
+    bool may_await REBUILT;  /* a commit may have to be put before it */
+    bool has_data TRANSIENT; /* after a refusal, its file's commit was found */
+    bool is_cancelled;       /* it must not be sent (W2) */
+    uint64_t promised;       /* the granted bytes that it uses */
     uint64_t losses_max TRANSIENT; /* for the waiter: see session_commit */
     uint64_t inos[SESSION_OP_INODES_MAX] SAVED_AS(ino); /* affected; 0: none */
     struct session_result *result TRANSIENT; /* the waiter's, or NULL */
@@ -343,11 +346,11 @@ size_t session_queue_count_locked(const struct session_shard *shard,
                                   uint64_t last);
 
 /* Insert the op after the ops up to `last` and any that have already been sent.
- * Returns its position, from 1. */
-size_t session_queue_put_locked(struct session *session,
-                                struct session_shard *shard,
-                                uint64_t last,
-                                struct deferred *op);
+ */
+void session_queue_put_locked(struct session *session,
+                              struct session_shard *shard,
+                              uint64_t last,
+                              struct deferred *op);
 
 /* Whether the last send to the shard failed, or the shard is slow to reply. */
 bool session_queue_is_stuck_locked(const struct session_shard *shard);

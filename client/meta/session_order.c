@@ -30,13 +30,15 @@ struct session_order session_order_get(struct session *session)
     const struct session_turn *turn = &session->turn;
 
     LOCK_GUARD(&session->lock);
+    const struct session_shard *shard = &session->shards[turn->shard];
+
     return (struct session_order){
         .shard = turn->n_holds > 0 ? turn->shard : SESSION_NO_SHARD,
         .first = turn->n_holds > 0 ? turn->first : turn->last + 1,
         .last = turn->last,
         .op_position = session->last_order,
         .has_few_ops =
-            session->shards[turn->shard].n_deferred < SESSION_MESSAGE_OPS - 1,
+            shard->n_deferred + shard->n_awaiting < SESSION_MESSAGE_OPS - 1,
     };
 }
 

@@ -115,6 +115,20 @@ struct deferred *session_deferred_new(const Gabion__Op *op,
     return deferred;
 }
 
+/* Whether the op requires a data version that `before`, which may be NULL, does
+ * not provide. */
+static bool may_await(const struct deferred *deferred,
+                      const struct deferred *before)
+{
+    const Gabion__Op *op = deferred->op;
+
+    return op->body_case == GABION__OP__BODY_RENAME &&
+           op->rename->data_version != 0 &&
+           (before == NULL ||
+            before->op->body_case != GABION__OP__BODY_COMMIT_WRITES ||
+            before->inos[0] != op->rename->ino);
+}
+
 void session_queue_link_locked(struct session *session,
                                struct session_shard *shard,
                                struct deferred *before,
@@ -125,6 +139,8 @@ void session_queue_link_locked(struct session *session,
     } else {
         TAILQ_INSERT_HEAD(&shard->queue, deferred, link);
     }
+    deferred->may_await = may_await(deferred, before);
+    shard->n_awaiting += deferred->may_await;
     shard->n_deferred++;
     count_concerns_locked(session, deferred, true);
 }
@@ -149,6 +165,7 @@ void session_queue_take_locked(struct session *session,
     struct deferred *first = TAILQ_FIRST(&shard->queue);
 
     TAILQ_REMOVE(&shard->queue, first, link);
+    shard->n_awaiting -= first->may_await;
     shard->n_deferred--;
     count_concerns_locked(session, first, false);
     session_divert_end_locked(session, (uint32_t)(shard - session->shards),
@@ -356,6 +373,24 @@ uint64_t session_last_deferred_on(struct session *session,
     return found;
 }
 
+uint64_t session_awaiting(struct session *session,
+                          uint64_t ino,
+                          uint64_t version)
+{
+    LOCK_GUARD(&session->lock);
+    const struct session_shard *shard = &session->shards[session->turn.shard];
+    const struct deferred *next =
+        shard->n_awaiting > 0 && may_have_deferred_locked(session, ino)
+            ? TAILQ_FIRST(&shard->queue)
+            : NULL;
+
+    while (next != NULL && (!next->may_await || next->op->rename->ino != ino ||
+                            next->op->rename->data_version <= version)) {
+        next = TAILQ_NEXT(next, link);
+    }
+    return next != NULL ? next->order : 0;
+}
+
 uint32_t session_queue_of(struct session *session, uint64_t ino)
 {
     uint32_t index = meta_client_shard(session->config.meta, ino);
@@ -371,28 +406,25 @@ uint32_t session_queue_of(struct session *session, uint64_t ino)
                : index;
 }
 
-size_t session_queue_put_locked(struct session *session,
-                                struct session_shard *shard,
-                                uint64_t last,
-                                struct deferred *op)
+void session_queue_put_locked(struct session *session,
+                              struct session_shard *shard,
+                              uint64_t last,
+                              struct deferred *op)
 {
     struct deferred *next = TAILQ_FIRST(&shard->queue);
     struct deferred *before = NULL;
-    size_t place = 1;
 
     while (next != NULL &&
            (next->order <= last ||
             (next->op->sequence != 0 && next->number == session->number))) {
         before = next;
         next = TAILQ_NEXT(next, link);
-        place++;
     }
     insert_locked(session, shard, before, op);
     if (op->op->session != 0) {
         op->number = op->op->session; /* see session_submit_writes() */
         shard->queue_number = 0;
     }
-    return place;
 }
 
 /* Whether the op needs the result of a commit of older data. */
@@ -415,15 +447,15 @@ uint64_t session_message_limit(struct session *session,
     const struct deferred *next = TAILQ_FIRST(&session->shards[index].queue);
 
     for (; next != NULL && next->order < first; next = TAILQ_NEXT(next, link)) {
-        n++;
+        n += 1u + next->may_await;
     }
     /* A few older ops do not justify a separate message. */
     n = n < SESSION_MESSAGE_OPS / 2 ? n : 0;
-    for (; next != NULL && n < SESSION_MESSAGE_OPS - 1 &&
+    for (; next != NULL && n + next->may_await < SESSION_MESSAGE_OPS - 1 &&
            !(next->order > first &&
              awaits_commit_locked(session, next, is_interleaved));
          next = TAILQ_NEXT(next, link)) {
-        n++;
+        n += 1u + next->may_await;
     }
     return next != NULL ? next->order - 1 : session->last_order;
 }

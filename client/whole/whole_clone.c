@@ -74,8 +74,9 @@ static bool is_remote(const struct fs_draft *draft,
 }
 
 /* Whether the source is durable, and in the draft's realm. The shard
- * compares the policies. A mount commits its data before it syncs it, so only
- * a file that is unchanged since it was published is known to be durable. */
+ * compares the policies. A mount of 0.5.0 or earlier commits its data before it
+ * syncs it, so only a file that is unchanged since it was published is known to
+ * be durable. */
 static bool may_share(const struct fs_draft *draft,
                       const struct fs_range *range)
 {

@@ -151,7 +151,7 @@ static int publish_staged(struct fs_draft *draft,
                           struct publication *publication)
 {
     Gabion__Publish *body = &publication->body;
-    int rc = file_sync_to_replace(draft->file);
+    int rc = file_fsync(draft->file);
 
     if (rc != 0) {
         return rc == -ENOENT ? -EIO : rc;

@@ -16,7 +16,9 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/object_writer.h"
+#include "common/object/partial_sync.h"
 #include "common/object/write_quorum.h"
+#include "common/thread/lock_guard.h"
 
 #define CHECKS_IN_FLIGHT 16u
 
@@ -28,7 +30,7 @@
 struct sync {
     struct object_writer *writer; /* borrowed */
     struct block_queue *queue;    /* borrowed */
-    int64_t begin_ms;
+    uint64_t mark;                /* taken before the first SYNC */
     int64_t deadline_ms;
     int64_t straggler_ms; /* when the remaining syncs are cancelled */
     uint32_t running;     /* nodes with a SYNC in flight */
@@ -58,25 +60,30 @@ static bool is_waiting(const struct object_writer *writer, size_t i)
            writer->placed[i].state == PLACED_STORED;
 }
 
-/* The fewest blocks of any stripe whose state is one of the bits `states`. */
+/* The blocks of a stripe whose state is one of the bits `states`. */
+static uint32_t count_blocks(const struct object_writer *writer,
+                             uint32_t stripe,
+                             uint32_t states)
+{
+    const struct placed *placed =
+        writer->placed + (size_t)stripe * writer->n_blocks;
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < writer->n_blocks; i++) {
+        n += states >> placed[i].state & 1;
+    }
+    return n;
+}
+
+/* The least count_blocks() of the stripes that were put. */
 static uint32_t fewest_blocks(const struct object_writer *writer,
                               uint32_t states)
 {
     uint32_t fewest = writer->n_blocks;
 
     for (uint32_t stripe = 0; stripe < writer->n_stripes; stripe++) {
-        const struct placed *placed =
-            writer->placed + (size_t)stripe * writer->n_blocks;
-        uint32_t n = 0;
-
-        if (!writer->is_put[stripe]) {
-            continue;
-        }
-        for (uint32_t i = 0; i < writer->n_blocks; i++) {
-            n += states >> placed[i].state & 1;
-        }
-        if (n < fewest) {
-            fewest = n;
+        if (writer->is_put[stripe]) {
+            fewest = MIN(fewest, count_blocks(writer, stripe, states));
         }
     }
     return fewest;
@@ -139,7 +146,7 @@ static void sync_done(struct block_op *op)
         note_synced(sync, node, op->result_instance);
         recent_syncs_add(&sync->writer->objio->syncs,
                          (struct node_sync){ op->node, op->result_instance,
-                                             sync->begin_ms, clock_mono_ms() });
+                                             sync->mark, clock_mono_ms() });
     } else {
         sync->failed |= 1u << node;
         sync->rc = op->rc;
@@ -399,6 +406,36 @@ static bool can_use_spares(const struct sync *sync)
            fewest_blocks(writer, 1u << PLACED_DURABLE) >= writer->policy.k;
 }
 
+/* Read the stripes back and put them again, until one fails. A node that has a
+ * block already only confirms it.
+ * Errors: those of objio_read() and object_writer_put() */
+static int store_again(struct object_writer *writer)
+{
+    const struct objio_policy *policy = &writer->policy;
+    const struct object_info info = { .id = writer->id,
+                                      .size = writer->size,
+                                      .k = policy->k,
+                                      .m = policy->m,
+                                      .unit = object_writer_unit(writer),
+                                      .may_be_deleted = true };
+    uint64_t capacity = (uint64_t)policy->k * policy->unit;
+    int rc = 0;
+
+    for (uint32_t i = 0; rc == 0 && i * capacity < info.size; i++) {
+        size_t length = (size_t)MIN(capacity, info.size - i * capacity);
+        struct buf *buf = buf_new(objio_stripe_buf_size(policy));
+
+        rc = buf != NULL ? objio_read(writer->objio, &info, i * capacity,
+                                      length, buf->data)
+                         : -ENOMEM;
+        if (rc == 0) {
+            rc = object_writer_put(writer, i, buf, length);
+        }
+        buf_unref(buf);
+    }
+    return rc;
+}
+
 /* The result once the deadline has passed. */
 static int conclude(const struct sync *sync)
 {
@@ -429,7 +466,7 @@ static int run(struct sync *sync, bool is_patient)
             replace_ms = INT64_MAX;
             end_syncs(sync);
             /* After a failure, the other stripes wait for their nodes. */
-            (void)object_writer_store_again(writer);
+            (void)store_again(writer);
             sync->deadline_ms =
                 MAX(sync->deadline_ms, clock_mono_ms() + SYNC_GRACE_MS);
             continue;
@@ -464,7 +501,7 @@ static void share_syncs(struct object_writer *writer)
         if (is_waiting(writer, i) &&
             recent_syncs_cover(&writer->objio->syncs,
                                writer->nodes[placed->node], placed->instance,
-                               writer->put_ms)) {
+                               placed->mark)) {
             placed->state = PLACED_DURABLE;
         }
     }
@@ -479,8 +516,8 @@ static int sync_writer(struct object_writer *writer, bool is_patient)
 
     sync.writer = writer;
     sync.queue = config->io->queue(config->io);
-    sync.begin_ms = clock_mono_ms();
-    sync.deadline_ms = sync.begin_ms + config->timeout_ms;
+    sync.mark = objio_mark(writer->objio);
+    sync.deadline_ms = clock_mono_ms() + config->timeout_ms;
     sync.straggler_ms = INT64_MAX;
     sync.running = 0;
     sync.restarted = 0;
@@ -509,4 +546,87 @@ int object_writer_sync(struct object_writer *writer)
 int object_writer_try_sync(struct object_writer *writer)
 {
     return sync_writer(writer, false);
+}
+
+/* ------------------------------------------------------ while puts continue */
+
+uint64_t objio_mark(struct objio *objio)
+{
+    return ++objio->syncs.last_mark;
+}
+
+static bool is_durable_locked(const struct object_writer *writer,
+                              uint32_t stripe)
+{
+    return stripe < writer->n_stripes && writer->is_put[stripe] &&
+           count_blocks(writer, stripe, 1u << PLACED_DURABLE) >=
+               write_quorum_get(writer);
+}
+
+bool object_writer_is_durable(struct object_writer *writer, uint32_t stripe)
+{
+    LOCK_GUARD(&writer->lock);
+    return is_durable_locked(writer, stripe);
+}
+
+/* Give `part` a copy of the writer's record, in which only those stripes count
+ * as put that were stored before `mark` and are not durable yet.
+ * Errors: -ENOMEM */
+static int copy_record(struct object_writer *writer,
+                       uint64_t mark,
+                       struct object_writer *part)
+{
+    LOCK_GUARD(&writer->lock);
+    part->n_nodes = writer->n_nodes;
+    memcpy(part->nodes, writer->nodes, sizeof part->nodes);
+    part->is_waived = writer->is_waived;
+    part->placed = calloc(n_placed(writer) + 1, sizeof *part->placed);
+    part->is_put = calloc(writer->n_stripes + 1, sizeof *part->is_put);
+    if (part->placed == NULL || part->is_put == NULL) {
+        return -ENOMEM;
+    }
+    part->n_stripes = writer->n_stripes;
+    for (uint32_t stripe = 0; stripe < writer->n_stripes; stripe++) {
+        size_t first = (size_t)stripe * writer->n_blocks;
+
+        if (writer->is_put[stripe] && writer->placed[first].mark < mark &&
+            !is_durable_locked(writer, stripe)) {
+            part->is_put[stripe] = true;
+            memcpy(&part->placed[first], &writer->placed[first],
+                   writer->n_blocks * sizeof *part->placed);
+        }
+    }
+    return 0;
+}
+
+/* Only a sync changes the record of a stripe that has been put. */
+static void merge_record(struct object_writer *writer,
+                         const struct object_writer *part)
+{
+    LOCK_GUARD(&writer->lock);
+    for (size_t i = 0; i < n_placed(part); i++) {
+        if (part->is_put[i / part->n_blocks]) {
+            assert(writer->placed[i].mark == part->placed[i].mark);
+            writer->placed[i].state = part->placed[i].state;
+        }
+    }
+}
+
+int object_writer_sync_before(struct object_writer *writer, uint64_t mark)
+{
+    struct object_writer part = { .objio = writer->objio,
+                                  .policy = writer->policy,
+                                  .id = writer->id,
+                                  .n_blocks = writer->n_blocks };
+    int rc = copy_record(writer, mark, &part);
+
+    if (rc == 0) {
+        (void)pthread_mutex_init(&part.lock, NULL);
+        rc = sync_writer(&part, false);
+        (void)pthread_mutex_destroy(&part.lock);
+        merge_record(writer, &part);
+    }
+    free(part.placed);
+    free(part.is_put);
+    return rc;
 }

@@ -18,6 +18,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/object_writer.h"
+#include "common/object/partial_sync.h"
 #include "common/object/patient_writer.h"
 #include "common/object/write_quorum.h"
 #include "common/thread/lock_guard.h"
@@ -245,6 +246,7 @@ static void record(struct put *put)
 {
     struct object_writer *writer = put->writer;
     uint32_t missing = bit_mask(writer->n_blocks) & ~put->stored;
+    uint64_t mark = objio_mark(writer->objio);
     struct placed *placed;
     bool has_misplaced;
 
@@ -255,11 +257,11 @@ static void record(struct put *put)
         placed[i].state = missing & 1u << i ? PLACED_NOWHERE : PLACED_STORED;
         placed[i].node = put->nodes[i];
         placed[i].instance = put->instances[i];
+        placed[i].mark = mark;
         has_misplaced |=
             placed[i].state == PLACED_STORED && placed[i].node != i;
     }
     writer->is_put[put->stripe] = true;
-    writer->put_ms = clock_mono_ms();
     __atomic_store_n(&writer->has_misplaced, has_misplaced, __ATOMIC_RELAXED);
     __atomic_store_n(&writer->missing, writer->missing | missing,
                      __ATOMIC_RELAXED);
@@ -679,7 +681,7 @@ static int store(struct put *put)
             return 0;
         } else if (put->writer->is_cancelled) {
             return -ECANCELED;
-        } else if (now_ms >= put->deadline_ms && !put->writer->is_rebuild &&
+        } else if (now_ms >= put->deadline_ms &&
                    objio_must_retry(put->writer->objio, put_error(put))) {
             put->deadline_ms = now_ms + put->writer->objio->config.timeout_ms;
         } else if (is_full(put) || now_ms >= put->deadline_ms) {

@@ -1,5 +1,5 @@
 /* The object writer's record of which node stored which block. Private to
- * object_write.c, object_sync.c and object_rebuild.c. */
+ * object_write.c, object_sync.c and legacy_adopt.c. */
 #pragma once
 
 #include "common/object/objio_impl.h"
@@ -23,6 +23,7 @@ enum placed_state {
 /* Where a block of a stripe is. */
 struct placed {
     uint64_t instance; /* of the node when it stored the block */
+    uint64_t mark;     /* objio_mark() when the put had ended */
     uint8_t node;      /* index into object_writer.nodes */
     uint8_t state;     /* enum placed_state */
 };
@@ -41,7 +42,6 @@ struct object_writer {
     uint64_t stream;   /* see object_writer_join_stream() */
     bool makes_room;   /* see object_writer_use_reserve() */
     bool is_patient;   /* see patient_writer.h */
-    bool is_rebuild;   /* made by object_rebuild() */
     _Atomic bool is_cancelled;
     _Atomic bool is_waived; /* a stripe has fewer than min_write blocks */
     struct cipher_key key;  /* if policy.is_encrypted */
@@ -51,16 +51,10 @@ struct object_writer {
     bool *is_put;          /* owned: per stripe, whether its put succeeded */
     uint32_t n_stripes;    /* capacity of the arrays */
     uint64_t size;         /* the end of the last stripe that was put */
-    int64_t put_ms;        /* when the last put ended, clock_mono_ms() */
     uint32_t missing;      /* bit i: block i of some stripe is not stored;
                               atomic for readers */
     bool has_misplaced; /* Some block is on a spare node; atomic for readers. */
 };
-
-/* Read the stripes back and put them again, until one fails. A node that has a
- * block already only confirms it.
- * Errors: those of objio_read() and object_writer_put() */
-int object_writer_store_again(struct object_writer *writer);
 
 /* Map the `rc` of a put or sync to an error that callers may see. */
 int object_writer_error(int rc);

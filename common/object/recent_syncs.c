@@ -26,12 +26,11 @@ void recent_syncs_add(struct recent_syncs *recent, struct node_sync sync)
 bool recent_syncs_cover(struct recent_syncs *recent,
                         uint32_t node,
                         uint64_t instance,
-                        int64_t put_ms)
+                        uint64_t mark)
 {
     const struct node_sync *sync = &recent->syncs[node % RECENT_SYNCS_MAX];
 
     LOCK_GUARD(&recent->lock);
     return sync->node == node && sync->instance == instance &&
-           sync->begin_ms > put_ms &&
-           clock_mono_ms() - sync->end_ms <= AGE_MS_MAX;
+           sync->mark > mark && clock_mono_ms() - sync->end_ms <= AGE_MS_MAX;
 }

@@ -156,12 +156,10 @@ static void note_writer(struct fake_inode *inode, const struct file_meta *meta)
 static bool is_overtaken(struct file_meta *meta, const struct file_write *write)
 {
     const struct fake_inode *inode = &fake_of(meta)->inodes[write->ino];
-    uint64_t version = inode->writer == meta && !write->basis.must_match
-                           ? inode->version_before
-                           : inode->attr.data_version;
+    uint64_t version = inode->writer == meta ? inode->version_before
+                                             : inode->attr.data_version;
 
-    return (write->basis.is_late || write->basis.must_match) &&
-           version > write->basis.data_version;
+    return write->basis.is_late && version > write->basis.data_version;
 }
 
 /* An object may be committed again: when the answer to its first commit was
@@ -304,6 +302,17 @@ uint64_t __wrap_session_message_limit(struct session *session,
     (void)session;
     (void)ino;
     return first + FAKE_MESSAGE_NAMES - 1;
+}
+
+__typeof__(session_awaiting) __wrap_session_awaiting;
+uint64_t __wrap_session_awaiting(struct session *session,
+                                 uint64_t ino,
+                                 uint64_t version)
+{
+    (void)session;
+    (void)ino;
+    (void)version;
+    return 0;
 }
 
 __typeof__(session_last_deferred_on) __wrap_session_last_deferred_on;

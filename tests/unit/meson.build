@@ -362,7 +362,8 @@ thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_m
               'pthread_setname_np']
 
 # What lib/file_shard.c replaces.
-fake_session = ['session_alive_until', 'session_flush_all', 'session_last_deferred', 'session_last_deferred_on',
+fake_session = ['session_alive_until', 'session_awaiting', 'session_flush_all',
+  'session_last_deferred', 'session_last_deferred_on',
   'session_message_limit', 'session_n_data_losses', 'session_number', 'session_promise', 'session_promise_broken',
   'session_promise_end', 'session_order_await_turn', 'session_order_get', 'session_order_hold', 'session_order_release']
 

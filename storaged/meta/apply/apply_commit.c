@@ -22,8 +22,9 @@
  *   ESTALE.
  * - The commit is late, and another client has written the file since. The op
  *   gets EUCLEAN, or ESTALE if it is from an old mount (apply_late.c).
- * - A mount repeats the commit in a new session, after its data was overwritten
- *   and became garbage. is_past() skips those extents, so the newer data stays.
+ * - An old mount repeats the commit in a new session, after its data was
+ *   overwritten and became garbage. is_past() skips those extents, so the newer
+ *   data stays. Other mounts get ESTALE for garbage.
  *
  * Publish and Clone write their extents with the last three functions. */
 #include <assert.h>
@@ -76,6 +77,36 @@ static int check_objects(struct apply *apply, const Gabion__CommitWrites *op)
         }
     }
     return 0;
+}
+
+/* Whether the extent's object is already garbage. The data was then committed
+ * earlier, the mount did not receive the reply, and later changes to it take
+ * precedence. */
+static bool is_past(const struct apply *apply,
+                    const Gabion__CommitWrites *op,
+                    const Gabion__Extent *extent)
+{
+    struct object_id id;
+
+    if (extent->object == 0) {
+        return false;
+    }
+    object_id_decode(op->object[extent->object - 1]->id.data, &id);
+    return meta_object_is_garbage(apply->db, &id);
+}
+
+/* Several commits of a flush may refer to one pack. If that is garbage already,
+ * the mount must store the bytes again, so is_past() must not skip them. Mounts
+ * that state their Op.writer never repeat a commit that has been applied. */
+static int check_not_garbage(const struct apply *apply,
+                             const Gabion__CommitWrites *op,
+                             const Gabion__Extent *extent)
+{
+    return apply->op->writer != 0 &&
+                   meta_db_feature_level(apply->db) >= FEATURE_LEVEL_NARROW &&
+                   is_past(apply, op, extent)
+               ? -ESTALE
+               : 0;
 }
 
 static bool is_extent_valid(const Gabion__CommitWrites *op,
@@ -158,6 +189,9 @@ static int check_file(struct apply *apply,
         return -ESTALE;
     }
     rc = apply_check_late_write(apply, file, &inode);
+    for (size_t i = 0; rc == 0 && i < file->n_extent; i++) {
+        rc = check_not_garbage(apply, op, file->extent[i]);
+    }
     if (rc == 0 && !is_exempt(apply, file)) {
         rc = apply_flags_check_write(apply->op, file, &inode);
     }
@@ -165,22 +199,6 @@ static int check_file(struct apply *apply,
         rc = apply_check_no_appends(apply, inode.ino);
     }
     return rc != 0 ? rc : apply_file_check_regular(&inode, -EINVAL);
-}
-
-/* Whether the extent's object is already garbage. The data was then committed
- * earlier, the mount did not receive the reply, and later changes to it take
- * precedence. */
-static bool is_past(const struct apply *apply,
-                    const Gabion__CommitWrites *op,
-                    const Gabion__Extent *extent)
-{
-    struct object_id id;
-
-    if (extent->object == 0) {
-        return false;
-    }
-    object_id_decode(op->object[extent->object - 1]->id.data, &id);
-    return meta_object_is_garbage(apply->db, &id);
 }
 
 /* End of the run of extents that touch each other, starting with `first`.

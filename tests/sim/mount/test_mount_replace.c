@@ -20,9 +20,10 @@
 
 #include "client/fs/client.h"
 
-#define LARGE 40000u
+#define LARGE 100000u
 
-static const size_t sizes[] = { 300, LARGE }; /* inline, and in an object */
+/* Inline; in an object, but small enough for a deferred commit; larger. */
+static const size_t sizes[] = { 300, 40000, LARGE };
 
 static char folder[64];
 static struct mount_sim *writer; /* works in "/d" */
@@ -30,6 +31,8 @@ static struct mount_sim *other;
 static size_t size;
 static size_t n_messages;
 static bool spoils_commits;
+static size_t
+    n_messages_max; /* the writer is cut off after so many; 0: never */
 
 __typeof__(meta_client_submit) __real_meta_client_submit;
 __typeof__(meta_client_submit) __wrap_meta_client_submit;
@@ -44,6 +47,10 @@ int __wrap_meta_client_submit(struct meta_client *client,
         if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
             op->commit_writes->file[0]->end = UINT64_MAX; /* EFBIG */
         }
+    }
+    if (n_messages_max != 0 && n_messages >= n_messages_max) {
+        calls_sim_set_fault(client, CALLS_SIM_PARTITION);
+        n_messages_max = 0;
     }
     n_messages++;
     return __real_meta_client_submit(client, submission, ret_reply);
@@ -95,6 +102,7 @@ static void begin(size_t file_size)
     ck_assert_ptr_nonnull(mkdtemp(folder));
     size = file_size;
     spoils_commits = false;
+    n_messages_max = 0;
     thread_sim_begin(1, 0);
     shards_sim_open(folder, 1);
     writer = mount_sim_new(true, 1);
@@ -132,6 +140,14 @@ static void expire_session(void)
     }
 }
 
+static uint64_t count_block_syncs(void)
+{
+    struct file_fake_counts counts = { 0 };
+
+    file_nodes_count(mount_sim_nodes(), &counts);
+    return counts.n_block_syncs / FAKE_FILE_NODES;
+}
+
 START_TEST(many_replacements_share_a_message)
 {
     begin(sizes[_i]);
@@ -141,6 +157,7 @@ START_TEST(many_replacements_share_a_message)
     }
     check(other, "/d/f", 'a' + 199 % 26);
     ck_assert_uint_le(n_messages, 20);
+    ck_assert_uint_le(count_block_syncs(), 20);
     end();
 }
 END_TEST
@@ -160,10 +177,92 @@ START_TEST(the_old_file_survives_a_rejected_commit)
     begin(sizes[_i]);
     replace('1');
     spoils_commits = true;
-    ck_assert_int_eq(sync_writer(), -EIO);
+    ck_assert_int_eq(sync_writer(), size > FILE_INLINE_MAX ? -EFBIG : -EIO);
     spoils_commits = false;
     check(writer, "f", '0');
     check(other, "/d/f", '0');
+    end();
+}
+END_TEST
+
+/* The first message is refused, because its objects have become orphans. The
+ * mount then gets no further than one of its next messages. */
+START_TEST(no_message_leaves_the_name_without_data)
+{
+    static uint8_t data[LARGE];
+    size_t n = sizeof data;
+    struct object_id id;
+    struct stat stat;
+
+    begin(LARGE);
+    replace('1');
+    replace('2');
+    session_new_object(client_of(writer)->session, 0, &id);
+    id.serial += 1; /* that of the pack */
+    shards_sim_refuse_objects(&id);
+    n_messages_max = (size_t)_i;
+    thread_sim_sleep_ms(2000);
+    expire_session();
+    ck_assert_int_eq(mount_sim_read(other, "/d/f", data, &n, &stat), 0);
+    ck_assert_uint_eq(n, LARGE);
+    n_messages_max = 0;
+    set_fault(CALLS_SIM_NONE);
+    ck_assert_int_eq(sync_writer(), 0);
+    check(other, "/d/f", '2');
+    end();
+}
+END_TEST
+
+/* The renames keep their sequence numbers, so the next commit follows them. */
+START_TEST(a_rename_waits_for_a_commit_that_has_timed_out)
+{
+    begin(LARGE);
+    replace('1');
+    replace('2');
+    set_fault(_i == 0 ? CALLS_SIM_LOSE_COMMITS : CALLS_SIM_LOSE_COMMIT_RESULTS);
+    ck_assert_int_eq(sync_writer(), -ETIMEDOUT);
+    set_fault(CALLS_SIM_NONE);
+    ck_assert_int_eq(sync_writer(), 0);
+    check(other, "/d/f", '2');
+    end();
+}
+END_TEST
+
+/* The first file's removal makes the pack garbage before the second commit. */
+START_TEST(a_removal_takes_no_other_file_of_its_pack)
+{
+    begin(LARGE);
+    put(writer, "g", '0');
+    ck_assert_int_eq(sync_writer(), 0);
+    replace('1');
+    ck_assert_int_eq(mount_sim_remove(writer, "f", false), 0);
+    put(writer, "tmp", '2');
+    ck_assert_int_eq(mount_sim_rename(writer, "tmp", "g"), 0);
+    for (unsigned i = 0; i < 100;
+         i++) { /* until the kernel forgets that file */
+        char name[16];
+
+        (void)snprintf(name, sizeof name, "%u", i);
+        ck_assert_int_eq(mount_sim_write(writer, name, true, false, NULL, 0),
+                         0);
+    }
+    ck_assert_int_eq(sync_writer(), 0);
+    check(other, "/d/g", '2');
+    end();
+}
+END_TEST
+
+START_TEST(a_replacement_can_be_emptied_before_its_commit)
+{
+    struct stat stat;
+
+    begin(LARGE);
+    replace('1');
+    ck_assert_int_eq(mount_sim_write(writer, "f", false, false, NULL, 0), 0);
+    ck_assert_int_eq(sync_writer(), 0);
+    ck_assert_int_eq(mount_sim_stat(other, "/d/f", &stat), 0);
+    ck_assert_int_eq(stat.st_size, 0);
+    ck_assert_int_eq(mount_sim_stat(other, "/d/tmp", &stat), -ENOENT);
     end();
 }
 END_TEST
@@ -173,8 +272,8 @@ START_TEST(a_replay_leaves_the_last_version)
 {
     struct stat stat;
 
-    begin(sizes[_i % 2]);
-    set_fault(_i / 2 ? CALLS_SIM_LOSE_RESULTS : CALLS_SIM_PARTITION);
+    begin(sizes[_i % 3]);
+    set_fault(_i / 3 ? CALLS_SIM_LOSE_RESULTS : CALLS_SIM_PARTITION);
     replace('1');
     replace('2');
     replace('3');
@@ -352,18 +451,23 @@ int main(void)
     (void)setenv("XDG_STATE_HOME", "/dev/null", 1);
     (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);
     /* NOLINTEND(concurrency-mt-unsafe) */
-    tcase_add_loop_test(tcase, many_replacements_share_a_message, 0, 2);
+    tcase_add_loop_test(tcase, many_replacements_share_a_message, 0, 3);
+    tcase_add_loop_test(tcase, no_message_leaves_the_name_without_data, 1, 7);
+    tcase_add_loop_test(tcase, a_rename_waits_for_a_commit_that_has_timed_out,
+                        0, 2);
+    tcase_add_test(tcase, a_removal_takes_no_other_file_of_its_pack);
+    tcase_add_test(tcase, a_replacement_can_be_emptied_before_its_commit);
     tcase_add_test(tcase, the_new_blocks_survive_a_power_failure);
-    tcase_add_loop_test(tcase, the_old_file_survives_a_rejected_commit, 0, 2);
-    tcase_add_loop_test(tcase, a_replay_leaves_the_last_version, 0, 4);
+    tcase_add_loop_test(tcase, the_old_file_survives_a_rejected_commit, 0, 3);
+    tcase_add_loop_test(tcase, a_replay_leaves_the_last_version, 0, 6);
     tcase_add_loop_test(
         tcase, a_replay_does_not_undo_a_later_replacement_by_another_mount, 0,
-        2);
+        3);
     tcase_add_test(tcase, a_replay_does_not_remove_an_existing_file);
     tcase_add_test(tcase, a_replay_does_not_remove_a_file_that_was_moved_back);
     tcase_add_test(tcase, a_replay_does_not_bring_back_a_file_without_its_data);
     tcase_add_loop_test(
-        tcase, a_replacement_with_deferred_attributes_is_deferred, 0, 2);
+        tcase, a_replacement_with_deferred_attributes_is_deferred, 0, 3);
     tcase_add_loop_test(tcase, a_draft_gets_no_name_without_its_data, 0, 2);
     tcase_add_loop_test(tcase, a_linked_draft_survives_a_lost_session, 0, 4);
     tcase_set_timeout(tcase, 300);

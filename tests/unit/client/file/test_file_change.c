@@ -165,7 +165,7 @@ START_TEST(a_clone_shares_or_copies)
 }
 END_TEST
 
-START_TEST(fsync_of_a_clone_syncs_the_blocks_that_it_shares)
+START_TEST(a_clone_shares_only_durable_blocks)
 {
     struct file *source = create_file(INO);
     struct file *file = create_file(INO + 1);
@@ -178,8 +178,6 @@ START_TEST(fsync_of_a_clone_syncs_the_blocks_that_it_shares)
     ck_assert_int_eq(file_clone(source, 0, file, 0, MIB, &done), 0);
     ck_assert_uint_eq(done, MIB);
     ck_assert_uint_eq(counts_now().n_clones, 1);
-    ck_assert_uint_eq(counts_now().n_block_syncs, 0);
-    ck_assert_int_eq(file_fsync(file), 0);
     ck_assert_uint_eq(counts_now().n_block_syncs, FAKE_FILE_NODES);
     file_put(source);
     file_put(file);
@@ -312,8 +310,7 @@ static void add_changing(Suite *suite)
     tcase_add_loop_test(tcase, a_clone_shares_or_copies, 0, 3);
     tcase_add_loop_test(tcase, a_file_is_copied_if_a_clone_would_take_longer, 0,
                         sizeof clone_costs / sizeof clone_costs[0]);
-    tcase_add_loop_test(tcase, fsync_of_a_clone_syncs_the_blocks_that_it_shares,
-                        0, 2);
+    tcase_add_loop_test(tcase, a_clone_shares_only_durable_blocks, 0, 2);
 }
 
 static void add_durability(Suite *suite)

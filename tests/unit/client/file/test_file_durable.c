@@ -1,5 +1,5 @@
-/* Data that is not durable never replaces data that is: all nodes lose power
- * between the store of new blocks and their sync. */
+/* Blocks are durable before the commit that names them, and the mount keeps
+ * their bytes until then (W7). All nodes lose power at different moments. */
 #include <errno.h>
 #include <string.h>
 #include <time.h>
@@ -26,15 +26,28 @@ static struct file *synced_file(struct file_store *store,
     return file;
 }
 
-/* Write the same stripe `n` times, and cut the power. */
-static void write_and_cut(struct file *file, uint64_t offset, uint64_t n)
+/* More than the write memory holds. */
+#define LONG_SIZE (24 * STRIPE)
+
+/* A stream repeats the bytes of the fixture. */
+#define PERIOD (8 * STRIPE)
+
+static void write_stripes(struct file *file, uint64_t offset, size_t size)
+{
+    for (uint64_t at = offset; at < offset + size; at += STRIPE) {
+        ck_assert_int_eq(
+            file_write(file, at, STRIPE, bytes + (at + STRIPE) % PERIOD, false),
+            0);
+    }
+}
+
+/* Write whole stripes, wait until the nodes have them, and cut the power. */
+static void write_and_cut(struct file *file, uint64_t offset, size_t size)
 {
     int64_t until_ms = clock_mono_ms() + PATIENCE_MS;
-    uint64_t n_puts = counts_now().n_puts + n * FAKE_FILE_NODES;
+    uint64_t n_puts = counts_now().n_puts + size / STRIPE * FAKE_FILE_NODES;
 
-    while (n-- > 0) {
-        ck_assert_int_eq(file_write(file, offset, STRIPE, NEW, false), 0);
-    }
+    write_stripes(file, offset, size);
     while (counts_now().n_puts < n_puts) {
         ck_assert_int_lt(clock_mono_ms(), until_ms);
         (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
@@ -42,10 +55,20 @@ static void write_and_cut(struct file *file, uint64_t offset, uint64_t n)
     file_fake_restart_all(fake, true);
 }
 
-/* So many stripes leave the mount's memory. */
-static void write_and_lose(struct file *file, uint64_t offset)
+/* Cut the power again, and read as another mount what write_stripes() has left.
+ */
+static void check_stripes(uint64_t ino, uint64_t offset, size_t size)
 {
-    write_and_cut(file, offset, LOG_KEPT_MAX / STRIPE + 1);
+    struct file *file = open_in(file_fake_second_store(fake), ino);
+    size_t length;
+
+    file_fake_restart_all(fake, true);
+    for (uint64_t at = offset; at < offset + size; at += STRIPE) {
+        ck_assert_int_eq(file_read(file, at, STRIPE, buffer, &length), 0);
+        ck_assert_uint_eq(length, STRIPE);
+        ck_assert(memcmp(buffer, bytes + (at + STRIPE) % PERIOD, STRIPE) == 0);
+    }
+    file_put(file);
 }
 
 /* As another mount sees the file, without any cached block. */
@@ -60,76 +83,120 @@ static void check_stored(uint64_t ino, size_t size)
 
 static int by_writeback(struct file *file)
 {
-    ck_assert_int_eq(file_store_commit(file_fake_store(fake), UINT32_MAX),
-                     -EIO);
-    return file_fsync(file);
+    (void)file;
+    return file_store_commit(file_fake_store(fake), UINT32_MAX);
 }
 
 static int by_syncfs(struct file *file)
 {
     uint64_t lost;
 
-    ck_assert_int_eq(file_store_sync(file_fake_store(fake), &lost), -EIO);
-    return file_fsync(file);
+    (void)file;
+    return file_store_sync(file_fake_store(fake), &lost);
 }
 
 static int (*const flushes[])(struct file *) = {
-    file_flush,           file_flush_keep_errors, file_fsync,
-    file_sync_to_replace, by_writeback,           by_syncfs,
+    file_flush, file_flush_keep_errors, file_fsync, by_writeback, by_syncfs,
 };
 
-START_TEST(a_lost_overwrite_fails_and_keeps_the_old_data)
+#define N_FLUSHES (sizeof flushes / sizeof flushes[0])
+
+static const size_t sizes[] = { STRIPE, LOG_KEPT_MAX + STRIPE, LONG_SIZE };
+
+#define N_SIZES (sizeof sizes / sizeof sizes[0])
+
+START_TEST(new_data_is_durable_once_it_is_committed)
 {
-    struct file *file = synced_file(file_fake_store(fake), INO, 2 * STRIPE);
+    struct file *file = create_file(INO);
+    struct file *small = create_file(INO + 1);
+
+    ck_assert_int_eq(write_at(small, 0, 100000), 0);
+    write_stripes(file, 0, 2 * STRIPE);
+    ck_assert_int_eq(flushes[_i](small), 0);
+    ck_assert_int_eq(flushes[_i](file), 0);
+    check_stripes(INO, 0, 2 * STRIPE);
+    check_stored(INO + 1, 100000);
+    file_put(file);
+    file_put(small);
+}
+END_TEST
+
+/* The file is new, or its middle is overwritten. */
+START_TEST(blocks_that_all_nodes_have_lost_are_stored_again)
+{
+    size_t size = sizes[_i / N_FLUSHES % N_SIZES];
+    bool is_new = (size_t)_i < N_FLUSHES * N_SIZES;
+    uint64_t offset = is_new ? 0 : STRIPE;
+    struct file *file =
+        is_new ? create_file(INO)
+               : synced_file(file_fake_store(fake), INO, 3 * STRIPE);
     uint64_t n_seen = 0;
 
-    write_and_lose(file, STRIPE / 2);
-    ck_assert_int_eq(flushes[_i](file), -EIO);
-    ck_assert(file_check_losses(file, &n_seen));
+    write_and_cut(file, offset, size);
+    ck_assert_int_eq(flushes[_i % N_FLUSHES](file), 0);
     ck_assert(!file_check_losses(file, &n_seen));
-    ck_assert(reads_back(file, 0, 2 * STRIPE));
-    check_stored(INO, 2 * STRIPE);
+    check_stripes(INO, offset, size);
+    ck_assert(is_new || reads_back(file, 0, offset));
     file_put(file);
 }
 END_TEST
 
-START_TEST(lost_blocks_that_the_mount_still_has_are_stored_again)
+START_TEST(a_stream_outlasts_power_cuts_within_its_memory)
 {
-    static uint8_t read[STRIPE];
-    size_t length;
     struct file *file = create_file(INO);
+    struct file_store_stats stats;
 
-    write_and_cut(file, 0, 1);
-    ck_assert_int_eq(file_fsync(file), 0);
-    file_put(file);
-    file_fake_restart_all(fake, true);
-    file = open_in(file_fake_second_store(fake), INO);
-    ck_assert_int_eq(file_read(file, 0, STRIPE, read, &length), 0);
-    ck_assert_uint_eq(length, STRIPE);
-    ck_assert_mem_eq(read, NEW, STRIPE);
+    for (uint64_t at = 0; at < 2 * LONG_SIZE; at += STRIPE) {
+        write_stripes(file, at, STRIPE);
+        if (at % (11 * STRIPE) == 0) {
+            file_fake_restart_all(fake, true);
+        }
+        file_store_get_stats(file_fake_store(fake), &stats);
+        ck_assert_uint_le(stats.write_bytes, CACHE * 5 / 8);
+    }
+    ck_assert_int_eq(file_flush(file), 0);
+    check_stripes(INO, 0, 2 * LONG_SIZE);
     file_put(file);
 }
 END_TEST
 
-START_TEST(a_lost_overwrite_spares_the_other_files_of_its_batch)
+START_TEST(streams_free_their_memory_without_ending_their_objects)
 {
-    struct file *file = synced_file(file_fake_store(fake), INO, STRIPE);
-    struct file *other = synced_file(file_fake_store(fake), INO + 1, 30000);
+    struct file *files[] = { create_file(INO), create_file(INO + 1) };
 
-    ck_assert_int_eq(write_at(other, 0, 50000), 0);
-    write_and_lose(file, 0);
-    ck_assert_int_eq(by_writeback(file), -EIO);
-    ck_assert_int_eq(file_fsync(other), 0);
-    check_stored(INO, STRIPE);
-    check_stored(INO + 1, 50000);
-    file_put(file);
-    file_put(other);
+    for (uint64_t at = 0; at < LONG_SIZE; at += STRIPE) {
+        write_stripes(files[0], at, STRIPE);
+        write_stripes(files[1], at, STRIPE);
+    }
+    ck_assert_uint_gt(counts_now().n_block_syncs, 0);
+    ck_assert_uint_eq(counts_now().n_commits, 0);
+    ck_assert_int_eq(by_writeback(NULL), 0);
+    ck_assert_uint_eq(counts_now().n_objects_committed, 2);
+    check_stripes(INO + 1, 0, LONG_SIZE);
+    file_put(files[0]);
+    file_put(files[1]);
 }
 END_TEST
 
-START_TEST(an_overwrite_waits_for_a_sync_that_fails_temporarily)
+START_TEST(the_files_of_a_batch_share_one_sync)
 {
-    struct file *file = synced_file(file_fake_store(fake), INO, STRIPE / 2);
+    for (uint64_t ino = INO; ino < INO + 4; ino++) {
+        struct file *file = create_file(ino);
+
+        ck_assert_int_eq(write_at(file, 0, 300000), 0);
+        file_put(file);
+    }
+    ck_assert_int_eq(by_writeback(NULL), 0);
+    ck_assert_uint_eq(counts_now().n_objects_committed, 4);
+    ck_assert_uint_eq(counts_now().n_block_syncs, FAKE_FILE_NODES);
+}
+END_TEST
+
+START_TEST(a_commit_waits_for_a_sync_that_fails_temporarily)
+{
+    struct file *file =
+        _i == 0 ? create_file(INO)
+                : synced_file(file_fake_store(fake), INO, STRIPE / 2);
     uint64_t n_commits = counts_now().n_commits;
 
     ck_assert_int_eq(write_at(file, 0, 100000), 0);
@@ -164,121 +231,7 @@ START_TEST(an_overwrite_is_sent_again_if_some_nodes_lose_it)
 }
 END_TEST
 
-START_TEST(committed_blocks_that_some_nodes_lose_are_rebuilt)
-{
-    struct file *file = create_file(INO);
-
-    file_fake_set_node(fake, 1, FAKE_FORGETS);
-    file_fake_set_node(fake, 2, FAKE_FORGETS);
-    ck_assert_int_eq(write_at(file, 0, 2 * STRIPE + 1000), 0);
-    ck_assert_int_eq(file_flush(file), 0);
-    ck_assert_int_eq(_i == 0 ? file_fsync(file) : file_sync_to_replace(file),
-                     0);
-    file_fake_restart_all(fake, true);
-    file_fake_set_node(fake, 3, FAKE_GONE);
-    file_fake_set_node(fake, 4, FAKE_GONE);
-    check_stored(INO, 2 * STRIPE + 1000);
-    file_put(file);
-}
-END_TEST
-
-/* This mount still takes the file for empty. */
-START_TEST(data_of_another_mount_is_not_overwritten_unsynced)
-{
-    struct file *file = open_file(INO);
-
-    file_put(synced_file(file_fake_second_store(fake), INO, STRIPE));
-    if (_i == 0) {
-        write_and_lose(file, 0);
-        ck_assert_int_eq(file_flush(file), -EIO);
-    } else {
-        ck_assert_int_eq(write_at(file, 0, STRIPE), 0);
-        ck_assert_int_eq(file_flush(file), 0);
-        file_fake_restart_all(fake, true);
-    }
-    check_stored(INO, STRIPE);
-    file_put(file);
-}
-END_TEST
-
-START_TEST(a_lost_rewrite_leaves_a_truncated_file_readable)
-{
-    struct file *file = synced_file(file_fake_store(fake), INO, STRIPE);
-
-    ck_assert_int_eq(file_truncate(file, 0, 1), 0);
-    write_and_lose(file, 0);
-    ck_assert_int_eq(file_flush(file), -EIO);
-    check_stored(INO, 0);
-    file_put(file);
-}
-END_TEST
-
-/* The kernel reads the last page as a whole. */
-START_TEST(an_append_does_not_endanger_the_page_that_it_continues)
-{
-    struct file *file = synced_file(file_fake_store(fake), INO, 100);
-
-    ck_assert_int_eq(write_at(file, 100, 100000), 0);
-    ck_assert_int_eq(file_flush(file), 0);
-    file_fake_restart_all(fake, true);
-    check_stored(INO, 100100);
-    file_put(file);
-}
-END_TEST
-
-START_TEST(a_lost_append_is_reported_and_spares_what_was_synced)
-{
-    struct file *file = synced_file(file_fake_store(fake), INO, STRIPE);
-
-    write_and_lose(file, STRIPE);
-    if (_i == 1) {
-        ck_assert_int_eq(file_flush(file), 0);
-    }
-    ck_assert_int_eq(file_fsync(file), -EIO);
-    ck_assert_uint_eq(shard_attr(INO).size, _i == 1 ? 2 * STRIPE : STRIPE);
-    ck_assert(reads_back(file, 0, STRIPE));
-    file_put(file);
-}
-END_TEST
-
-START_TEST(a_file_with_lost_blocks_replaces_no_other_until_rewritten)
-{
-    struct file *file = create_file(INO);
-
-    write_and_lose(file, 0);
-    ck_assert_int_eq(file_flush(file), 0);
-    ck_assert_int_eq(file_fsync(file), -EIO);
-    ck_assert_int_eq(file_sync_to_replace(file), -EIO);
-    ck_assert_int_eq(file_sync_to_replace(file), -EIO);
-    ck_assert_int_eq(write_at(file, 0, STRIPE), 0);
-    ck_assert_int_eq(file_sync_to_replace(file), 0);
-    file_put(file);
-}
-END_TEST
-
-START_TEST(a_sync_of_all_files_passes_a_loss_and_leaves_it_to_fsync)
-{
-    struct file_store *store = file_fake_store(fake);
-    struct file *file = create_file(INO);
-    struct file *other = create_file(INO + 1);
-    uint64_t lost;
-
-    write_and_lose(file, 0);
-    ck_assert_int_eq(file_flush(file), 0);
-    ck_assert_int_eq(write_at(other, 0, STRIPE), 0);
-    ck_assert_int_eq(file_flush(other), 0);
-    ck_assert_int_eq(file_store_sync(store, &lost), -EIO);
-    ck_assert_uint_gt(file_store_n_losses(store), 0);
-    file_fake_restart_all(fake, true);
-    check_stored(INO + 1, STRIPE);
-    ck_assert_int_eq(file_store_sync(store, &lost), 0);
-    ck_assert_int_eq(file_fsync(file), -EIO);
-    file_put(file);
-    file_put(other);
-}
-END_TEST
-
-/* The source is unsynced on this mount, on another, and on this one while the
+/* The source was written on this mount, on another, and on this one while the
  * target has been truncated. */
 START_TEST(a_clone_over_durable_data_is_durable)
 {
@@ -379,67 +332,24 @@ START_TEST(a_reaped_object_fails_no_fsync)
 }
 END_TEST
 
-/* Nobody asked for the overwrite to be durable, but what it replaced was. */
-START_TEST(an_overwrite_puts_no_synced_byte_at_risk)
-{
-    struct file *file = create_file(INO);
-    uint64_t n_syncs;
-
-    ck_assert_int_eq(write_at(file, 0, 2 * STRIPE), 0);
-    ck_assert_int_eq(file_fsync(file), 0);
-    ck_assert_int_eq(write_at(file, STRIPE, STRIPE), 0);
-    ck_assert_int_eq(file_flush(file), 0);
-    file_fake_restart_all(fake, true);
-    ck_assert(reads_back(file, 0, STRIPE));
-    ck_assert(reads_back(file, STRIPE, STRIPE));
-    /* What comes after the end costs no sync. */
-    n_syncs = counts_now().n_block_syncs;
-    ck_assert_int_eq(write_at(file, 2 * STRIPE, STRIPE), 0);
-    ck_assert_int_eq(file_flush(file), 0);
-    ck_assert_uint_eq(counts_now().n_block_syncs, n_syncs);
-    file_put(file);
-}
-END_TEST
-
-START_TEST(fsync_tells_once_of_bytes_that_nodes_have_lost)
-{
-    struct file *file = create_file(INO);
-
-    ck_assert_int_eq(write_at(file, 0, STRIPE), 0);
-    ck_assert_int_eq(file_flush(file), 0);
-    file_fake_restart_all(fake, true);
-    ck_assert_int_eq(file_fsync(file), -EIO);
-    ck_assert_int_eq(file_fsync(file), 0);
-    file_put(file);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("file_durable");
     TCase *tcase = new_case(suite, "power", setup_without_writeback);
 
-    tcase_add_loop_test(tcase, a_lost_overwrite_fails_and_keeps_the_old_data, 0,
-                        sizeof flushes / sizeof flushes[0]);
+    tcase_add_loop_test(tcase, new_data_is_durable_once_it_is_committed, 0,
+                        N_FLUSHES);
+    tcase_add_loop_test(tcase, blocks_that_all_nodes_have_lost_are_stored_again,
+                        0, 2 * N_FLUSHES * N_SIZES);
+    tcase_add_test(tcase, a_stream_outlasts_power_cuts_within_its_memory);
     tcase_add_test(tcase,
-                   lost_blocks_that_the_mount_still_has_are_stored_again);
-    tcase_add_test(tcase, a_lost_overwrite_spares_the_other_files_of_its_batch);
-    tcase_add_loop_test(
-        tcase, data_of_another_mount_is_not_overwritten_unsynced, 0, 2);
+                   streams_free_their_memory_without_ending_their_objects);
+    tcase_add_test(tcase, the_files_of_a_batch_share_one_sync);
     tcase_add_loop_test(tcase, an_overwrite_is_sent_again_if_some_nodes_lose_it,
                         0, 2);
-    tcase_add_loop_test(
-        tcase, committed_blocks_that_some_nodes_lose_are_rebuilt, 0, 2);
-    tcase_add_test(tcase, a_lost_rewrite_leaves_a_truncated_file_readable);
-    tcase_add_test(tcase,
-                   an_append_does_not_endanger_the_page_that_it_continues);
-    tcase_add_loop_test(
-        tcase, a_lost_append_is_reported_and_spares_what_was_synced, 0, 2);
-    tcase_add_test(tcase,
-                   a_file_with_lost_blocks_replaces_no_other_until_rewritten);
-    tcase_add_test(tcase,
-                   a_sync_of_all_files_passes_a_loss_and_leaves_it_to_fsync);
     tcase_add_loop_test(tcase, a_clone_over_durable_data_is_durable, 0, 3);
+    tcase_add_loop_test(tcase, a_commit_waits_for_a_sync_that_fails_temporarily,
+                        0, 2);
     tcase = new_case(suite, "session", setup_without_writeback);
     tcase_add_test(tcase,
                    late_data_does_not_replace_a_write_that_the_mount_has_seen);
@@ -450,9 +360,6 @@ int main(void)
     tcase_add_test(
         tcase, late_data_waits_until_the_shard_has_expired_the_lost_session);
     tcase = new_case(suite, "outage", setup);
-    tcase_add_test(tcase, an_overwrite_waits_for_a_sync_that_fails_temporarily);
-    tcase_add_test(tcase, an_overwrite_puts_no_synced_byte_at_risk);
     tcase_add_test(tcase, a_reaped_object_fails_no_fsync);
-    tcase_add_test(tcase, fsync_tells_once_of_bytes_that_nodes_have_lost);
     return run_suite(suite);
 }

@@ -322,7 +322,7 @@ START_TEST(fsync_syncs_blocks_then_commits)
 }
 END_TEST
 
-START_TEST(fsync_after_close_syncs_the_blocks_of_earlier_commits)
+START_TEST(fsync_after_a_commit_needs_no_further_sync)
 {
     struct file *file = create_file(INO);
 
@@ -330,7 +330,7 @@ START_TEST(fsync_after_close_syncs_the_blocks_of_earlier_commits)
     ck_assert_int_eq(file_flush(file), 0);
     file_put(file);
     file = open_file(INO);
-    ck_assert_uint_eq(counts_now().n_block_syncs, 0);
+    ck_assert_uint_eq(counts_now().n_block_syncs, FAKE_FILE_NODES);
     ck_assert_int_eq(file_fsync(file), 0);
     ck_assert_uint_eq(counts_now().n_block_syncs, FAKE_FILE_NODES);
     file_put(file);
@@ -719,8 +719,7 @@ static void add_writing(Suite *suite)
     tcase_add_test(tcase, a_copy_has_the_policy_of_where_it_is);
     tcase_add_test(tcase, the_background_flushes_a_file_and_makes_it_durable);
     tcase_add_test(tcase, fsync_syncs_blocks_then_commits);
-    tcase_add_test(tcase,
-                   fsync_after_close_syncs_the_blocks_of_earlier_commits);
+    tcase_add_test(tcase, fsync_after_a_commit_needs_no_further_sync);
     tcase_add_loop_test(
         tcase, a_file_that_is_gone_does_not_keep_others_from_being_saved, 0, 2);
     tcase_add_loop_test(tcase, overtaken_bytes_are_reported_as_lost, 0, 2);

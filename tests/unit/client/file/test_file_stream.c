@@ -101,22 +101,15 @@ START_TEST(only_as_many_streams_get_large_blocks_as_memory_allows)
 }
 END_TEST
 
-/* The sync of the first object covers the next, unless the background
- * has synced it before. */
-START_TEST(a_sync_serves_earlier_objects_but_no_later_one)
+START_TEST(a_sync_serves_no_later_object)
 {
     struct file *file = create_file(INO);
-    int64_t begin_ms = clock_mono_ms();
-    uint64_t n_syncs;
 
-    (void)write_mib(file, 0, 1);
-    (void)write_mib(file, 1, 2);
-    (void)usleep(2000);
-    ck_assert_int_eq(file_fsync(file), 0);
-    n_syncs = counts_now().n_block_syncs;
-    ck_assert(n_syncs == FAKE_FILE_NODES || clock_mono_ms() - begin_ms >= 500);
-    (void)write_mib(file, 2, 3);
-    ck_assert_int_eq(file_fsync(file), 0);
+    for (unsigned i = 0; i < 3; i++) {
+        (void)write_mib(file, i, i + 1);
+    }
+    ck_assert_uint_eq(counts_now().n_block_syncs,
+                      UINT64_C(3) * FAKE_FILE_NODES);
     file_put(file);
     file_fake_restart_all(fake, true);
     read_mib(3);
@@ -162,7 +155,7 @@ int main(void)
     tcase_add_test(tcase,
                    only_as_many_streams_get_large_blocks_as_memory_allows);
     tcase = new_case(suite, "read", setup_keeping);
-    tcase_add_test(tcase, a_sync_serves_earlier_objects_but_no_later_one);
+    tcase_add_test(tcase, a_sync_serves_no_later_object);
     tcase_add_loop_test(tcase, a_degraded_stripe_is_fetched_once, 1, 4);
     tcase_add_loop_test(tcase, only_a_file_that_fits_stays_in_the_cache, 0, 2);
     return run_suite(suite);

@@ -157,8 +157,9 @@ static int submit_writes_until(uint64_t first, size_t n, uint64_t last)
     Gabion__FileWrite *files[FILES_MAX];
     Gabion__CommitWrites body = GABION__COMMIT_WRITES__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    struct session_result result;
-    int rc;
+    struct session_commit commit = { .op = &op,
+                                     .last = last,
+                                     .losses_max = UINT64_MAX };
 
     for (size_t i = 0; i < n; i++) {
         gabion__file_write__init(&file[i]);
@@ -169,13 +170,10 @@ static int submit_writes_until(uint64_t first, size_t n, uint64_t last)
     body.n_file = n;
     op.body_case = GABION__OP__BODY_COMMIT_WRITES;
     op.commit_writes = &body;
-    rc = session_submit_writes(
-        session,
-        &(struct session_commit){ meta_client_shard(meta, first), &op, last,
-                                  UINT64_MAX },
-        &result);
-    session_result_clear(&result);
-    return rc;
+    session_submit_writes(session, meta_client_shard(meta, first), last,
+                          &commit, 1);
+    session_result_clear(&commit.result);
+    return commit.rc;
 }
 
 static int submit_writes_of(uint64_t first, size_t n)

@@ -6,7 +6,7 @@
 #include <check.h>
 
 #include "common/clock.h"
-#include "common/object/object_rebuild.h"
+#include "common/object/partial_sync.h"
 #include "common/object/write_quorum.h"
 #include "tests/lib/objio_world.h"
 #include "tests/run_suite.h"
@@ -424,7 +424,7 @@ START_TEST(a_node_that_returns_frees_its_spare_for_another_block)
 END_TEST
 
 /* The object is plain, or compressed and encrypted. */
-START_TEST(blocks_of_nodes_that_are_declared_dead_are_rebuilt)
+START_TEST(unsynced_blocks_of_dead_nodes_count_as_lost)
 {
     struct cluster *c = new_cluster(8, &ec42);
     struct placement_node nodes[8];
@@ -449,16 +449,29 @@ START_TEST(blocks_of_nodes_that_are_declared_dead_are_rebuilt)
     ck_assert_int_eq(object_writer_sync(c->writer), -EIO);
     set_timeout(c, LONG_MS);
     expect_readable(c);
+    placement_unref(without);
+    free_cluster(c);
+}
+END_TEST
 
-    ck_assert_int_eq(object_rebuild(c->writer), 0);
-    ck_assert_uint_eq(object_writer_missing(c->writer), 0);
-    for (uint32_t node = 1; node <= 8; node++) {
+START_TEST(a_partial_sync_covers_the_stripes_before_its_mark)
+{
+    struct cluster *c = new_cluster(6, &ec42);
+    uint64_t mark;
+
+    begin_object(c, 2 * STRIPE);
+    ck_assert_int_eq(put_stripe(c, 0), 0);
+    mark = objio_mark(c->objio);
+    ck_assert_int_eq(put_stripe(c, 1), 0);
+    for (uint32_t node = 1; _i == 1 && node <= 6; node++) {
         block_fake_restart(c->fake, node, true);
     }
-    block_fake_lose(c->fake, c->nodes[0]);
-    block_fake_lose(c->fake, c->nodes[3]);
-    expect_readable(c);
-    placement_unref(without);
+    ck_assert(!object_writer_is_durable(c->writer, 0));
+    ck_assert_int_eq(object_writer_sync_before(c->writer, mark),
+                     _i == 1 ? -EIO : 0);
+    ck_assert(object_writer_is_durable(c->writer, 0) == (_i == 0));
+    ck_assert(!object_writer_is_durable(c->writer, 1));
+    ck_assert_int_eq(object_writer_sync(c->writer), _i == 1 ? -EIO : 0);
     free_cluster(c);
 }
 END_TEST
@@ -629,8 +642,10 @@ int main(void)
     tcase_add_test(writes, sync_does_without_one_node_but_not_two);
     tcase_add_loop_test(
         writes, sync_uses_spares_for_two_nodes_that_fail_after_the_puts, 0, 2);
+    tcase_add_loop_test(writes, unsynced_blocks_of_dead_nodes_count_as_lost, 0,
+                        2);
     tcase_add_loop_test(
-        writes, blocks_of_nodes_that_are_declared_dead_are_rebuilt, 0, 2);
+        writes, a_partial_sync_covers_the_stripes_before_its_mark, 0, 2);
     tcase_add_loop_test(
         writes, a_hung_node_does_not_keep_sync_from_trying_others_again, 0, 2);
     tcase_add_loop_test(writes, a_slow_node_gets_no_grace, 0, 2);
