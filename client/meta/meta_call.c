@@ -22,6 +22,8 @@
  *   that replies to other calls is only slow, and gets ATTEMPT_MS.
  * - The deadline passes, and the call fails with -ETIMEDOUT or -EHOSTUNREACH.
  *   A hard mount has no deadline, unless the call brings its own.
+ * - The shard has lost its quorum. After one call has waited for it in vain,
+ *   later ones fail with -EHOSTUNREACH as soon as they have tried each replica.
  * - The user interrupts the request. The next pause fails with -EINTR.
  * - The client is stopping. should_retry() allows only a few more attempts,
  *   each after EREMCHG. Once the client refuses calls, all of them fail with
@@ -54,6 +56,9 @@
 #define PAUSE_MIN_MS   10
 #define PAUSE_MAX_MS   200
 #define FASTEST_MAX_MS 200
+
+/* A caller may have fixed its deadline this long before the call. */
+#define DEADLINE_SLACK_MS 500
 
 /* Number of leader hints that are followed even when retries are disabled. */
 #define HINTS_MAX 4u
@@ -209,6 +214,24 @@ static bool should_retry(struct meta_caller *caller,
            (rc == -EREMCHG && retry_state->n_hints < HINTS_MAX);
 }
 
+/* A call with a short deadline of its own says little about the shard. */
+static void note_failure(struct meta_caller *caller,
+                         const struct meta_call *call,
+                         int64_t begin_ms,
+                         int rc)
+{
+    int64_t whole_ms =
+        caller->timeout_ms - MIN(caller->timeout_ms / 8, DEADLINE_SLACK_MS);
+
+    if (is_transient(rc) && !caller->hard &&
+        clock_mono_ms() - begin_ms >= whole_ms &&
+        shard_routes_timed_out(caller->routes, call->shard, begin_ms)) {
+        log_error("too few replicas of a metadata shard are reachable, calls "
+                  "fail at once until they return shard=%u",
+                  call->shard);
+    }
+}
+
 /* Errors: -EINTR */
 static int await_next_attempt(struct retry_state *retry_state,
                               const struct shard_target *target,
@@ -243,10 +266,11 @@ int meta_call_run(struct meta_caller *caller,
                      caller->is_interrupted },
         .attempt_timeout_ms = META_PATIENCE_MS,
     };
+    int64_t begin_ms = clock_mono_ms();
+    size_t n_attempts = 0;
     int64_t timeout_at_ms = call->deadline_ms != 0 ? call->deadline_ms
-                            : caller->hard
-                                ? INT64_MAX
-                                : clock_mono_ms() + caller->timeout_ms;
+                            : caller->hard         ? INT64_MAX
+                                           : begin_ms + caller->timeout_ms;
 
     while (queue != NULL && !is_refused(caller, call)) {
         int64_t deadline_ms = clock_mono_ms() + ATTEMPT_MS;
@@ -260,6 +284,7 @@ int meta_call_run(struct meta_caller *caller,
         call->attempts = shot.call.attempts;
         *ret_reply = shot.reply;
         if (!should_retry(caller, &retry_state, rc, timeout_at_ms)) {
+            note_failure(caller, call, begin_ms, rc);
             return last_error(rc);
         }
         log_debug("retrying metadata call method=%s shard=%u node=%u error=%s",
@@ -268,6 +293,10 @@ int meta_call_run(struct meta_caller *caller,
         rc = await_next_attempt(&retry_state, &shot.target, rc, at_once);
         if (rc != 0) {
             return rc;
+        }
+        if (++n_attempts >= shot.target.n_replicas &&
+            shard_routes_is_hopeless(caller->routes, call->shard)) {
+            return -EHOSTUNREACH;
         }
     }
     return queue != NULL ? -EIO : -ENOMEM;

@@ -37,6 +37,7 @@ struct route {
     size_t leader;              /* index into replicas */
     uint64_t leader_generation; /* generation of the presumed leader */
     enum reason reason;
+    bool has_timed_out; /* a call has, and no leader has replied since */
 };
 
 /* The routes derived from one cluster map. */
@@ -152,6 +153,7 @@ static void keep_leaders(struct table *old, struct table *new, size_t n_shards)
         uint32_t leader = from->replicas[from->leader]->id;
 
         to->leader_generation = from->leader_generation + 1;
+        to->has_timed_out = from->has_timed_out;
         for (size_t j = 0; j < to->n_replicas; j++) {
             if (to->replicas[j]->id == leader) {
                 to->leader = j;
@@ -327,6 +329,7 @@ void shard_routes_replied(struct shard_routes *routes,
     struct route *route = &routes->table.routes[target->shard];
     size_t index = find_replica(route, target->node);
 
+    route->has_timed_out = false;
     /* A reply that was delayed does not identify the current leader. */
     if (note_reply_locked(routes, target) != NULL &&
         index < route->n_replicas &&
@@ -371,6 +374,39 @@ void shard_routes_failed(struct shard_routes *routes,
     if (route->replicas[route->leader]->id == target->node) {
         set_leader(route, next_replica(route, 0, now_ms), REASON_GUESS);
     }
+}
+
+/* Whether too few replicas are left without those whose latest call has failed,
+ * at `since_ms` or later. */
+static bool lacks_quorum(const struct route *route, int64_t since_ms)
+{
+    size_t n_failing = 0;
+
+    for (size_t i = 0; i < route->n_replicas; i++) {
+        n_failing += route->replicas[i]->is_failing &&
+                     route->replicas[i]->failed_ms >= since_ms;
+    }
+    return route->n_replicas - n_failing <= route->n_replicas / 2;
+}
+
+bool shard_routes_timed_out(struct shard_routes *routes,
+                            uint32_t shard,
+                            int64_t begin_ms)
+{
+    LOCK_GUARD(&routes->lock);
+    struct route *route = &routes->table.routes[shard];
+    bool is_new = !route->has_timed_out && lacks_quorum(route, begin_ms);
+
+    route->has_timed_out |= is_new;
+    return is_new;
+}
+
+bool shard_routes_is_hopeless(struct shard_routes *routes, uint32_t shard)
+{
+    LOCK_GUARD(&routes->lock);
+    const struct route *route = &routes->table.routes[shard];
+
+    return route->has_timed_out && lacks_quorum(route, INT64_MIN);
 }
 
 bool shard_routes_is_stuck(struct shard_routes *routes,

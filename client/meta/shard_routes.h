@@ -70,6 +70,16 @@ bool shard_routes_not_leader(struct shard_routes *routes,
 void shard_routes_failed(struct shard_routes *routes,
                          const struct shard_target *target);
 
+/* Record that a call has waited for a leader in vain since `begin_ms`. Returns
+ * true if that makes the shard hopeless. */
+bool shard_routes_timed_out(struct shard_routes *routes,
+                            uint32_t shard,
+                            int64_t begin_ms);
+
+/* Whether a call has timed out since the last reply of a leader, and too few
+ * replicas for a quorum have replied to their latest calls. */
+bool shard_routes_is_hopeless(struct shard_routes *routes, uint32_t shard);
+
 /* Whether to stop waiting for the target's reply: another leader has become
  * known, or the node has replied to no call in the `attempt_timeout_ms` since
  * the request. A node that replies to other calls is only slow. */

@@ -243,6 +243,33 @@ START_TEST(a_map_of_other_shards_is_refused)
 }
 END_TEST
 
+static void fail_next(void)
+{
+    const struct shard_target target = pick(0);
+
+    shard_routes_failed(routes, &target);
+}
+
+START_TEST(a_shard_is_hopeless_after_a_timeout_without_a_quorum)
+{
+    int64_t begin_ms = clock_mono_ms();
+    struct shard_target target = pick(0);
+
+    fail_next();
+    ck_assert(!shard_routes_timed_out(routes, 0, begin_ms));
+    fail_next();
+    ck_assert(!shard_routes_is_hopeless(routes, 0));
+    ck_assert(!shard_routes_timed_out(routes, 0, INT64_MAX));
+    ck_assert(shard_routes_timed_out(routes, 0, begin_ms));
+    ck_assert(shard_routes_is_hopeless(routes, 0));
+    ck_assert(!shard_routes_is_hopeless(routes, 1));
+
+    /* The first node has returned, so an election is worth waiting for. */
+    (void)shard_routes_not_leader(routes, &target, 0);
+    ck_assert(!shard_routes_is_hopeless(routes, 0));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shard_routes");
@@ -251,6 +278,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, slots_have_their_shards);
+    tcase_add_test(tcase, a_shard_is_hopeless_after_a_timeout_without_a_quorum);
     tcase_add_test(tcase, the_preferred_leader_is_asked_until_it_refuses);
     tcase_add_test(tcase, without_a_hint_replicas_take_turns);
     tcase_add_test(tcase, a_late_refusal_does_not_undo_what_others_have_learnt);
