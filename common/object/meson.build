@@ -10,6 +10,7 @@ common_sources += files(
   'object_read.c',
   'object_sync.c',
   'object_write.c',
+  'object_writer.c',
   'objio.c',
   'placement.c',
   'placement_domains.c',
@@ -22,5 +23,6 @@ common_sources += files(
   'small_read.c',
   'stripe.c',
   'stripe_read.c',
+  'write_outage.c',
   'write_quorum.c',
 )

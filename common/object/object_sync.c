@@ -17,6 +17,7 @@
 #include "common/clock.h"
 #include "common/object/object_writer.h"
 #include "common/object/partial_sync.h"
+#include "common/object/write_outage.h"
 #include "common/object/write_quorum.h"
 #include "common/thread/lock_guard.h"
 
@@ -446,6 +447,14 @@ static int conclude(const struct sync *sync)
     return is_hopeless(sync->writer) ? -EIO : object_writer_error(sync->rc);
 }
 
+/* Errors: those of write_outage_examine() */
+static int check_outage(const struct sync *sync, bool has_timed_out)
+{
+    return sync->failed != 0 && !is_enough(sync->writer)
+               ? write_outage_examine(sync->writer, has_timed_out)
+               : 0;
+}
+
 static int run(struct sync *sync, bool is_patient)
 {
     struct object_writer *writer = sync->writer;
@@ -453,6 +462,7 @@ static int run(struct sync *sync, bool is_patient)
     int64_t pause_ms = RETRY_MS_MIN;
     int64_t replace_ms =
         is_patient ? clock_mono_ms() + REPLACE_AFTER_MS : INT64_MAX;
+    int rc;
 
     for (;;) {
         sync_nodes(sync, pause_ms);
@@ -461,6 +471,9 @@ static int run(struct sync *sync, bool is_patient)
         }
         if (is_hopeless(writer)) {
             return -EIO;
+        }
+        if ((rc = check_outage(sync, false)) != 0) {
+            return rc;
         }
         if (clock_mono_ms() >= replace_ms && can_use_spares(sync)) {
             replace_ms = INT64_MAX;
@@ -479,7 +492,8 @@ static int run(struct sync *sync, bool is_patient)
                 io, sync->queue,
                 earlier(clock_mono_ms() + pause_ms, sync->deadline_ms));
         }
-        if (!is_patient && sync->failed != 0) {
+        if (!is_patient && sync->failed != 0 &&
+            !write_outage_will_narrow(writer)) {
             sync->deadline_ms =
                 earlier(sync->deadline_ms,
                         clock_mono_ms() + (sync->running != 0 ? SYNC_GRACE_MS
@@ -487,7 +501,8 @@ static int run(struct sync *sync, bool is_patient)
         }
         pause_ms = objio_next_backoff(pause_ms);
         if (clock_mono_ms() >= sync->deadline_ms) {
-            return conclude(sync);
+            rc = check_outage(sync, is_patient);
+            return rc != 0 ? rc : conclude(sync);
         }
     }
 }

@@ -6,7 +6,7 @@
  * stripe is complete with min_write blocks. With fewer, failed nodes are
  * retried after a backoff, even while other transfers are in flight. Once none
  * is in flight, the nodes that seem down are tried too and a new round begins,
- * until the deadline. */
+ * until the deadline, or until write_outage.h ends the wait. */
 #include <assert.h>
 #include <errno.h>
 #include <stddef.h>
@@ -19,7 +19,7 @@
 #include "common/clock.h"
 #include "common/object/object_writer.h"
 #include "common/object/partial_sync.h"
-#include "common/object/patient_writer.h"
+#include "common/object/write_outage.h"
 #include "common/object/write_quorum.h"
 #include "common/thread/lock_guard.h"
 
@@ -63,145 +63,6 @@ struct put {
     uint8_t spares[EC_BLOCKS_MAX];     /* see vacate_spares() */
     struct block_op ops[EC_BLOCKS_MAX];
 };
-
-static bool is_policy_valid(const struct objio_policy *policy)
-{
-    return stripe_is_valid(policy->k, policy->unit) && policy->m <= EC_M_MAX &&
-           policy->min_write >= policy->k &&
-           policy->min_write <= policy->k + policy->m;
-}
-
-/* Choose the object's key, if it needs one. */
-static int choose_key(struct objio *objio,
-                      const struct objio_policy *policy,
-                      struct object_id *id,
-                      struct object_writer *writer)
-{
-    struct key_ring *keys = objio->config.keys;
-    int rc = policy->is_encrypted
-                 ? key_ring_assign(keys, id, &writer->key_version)
-                 : 0;
-
-    return rc == 0 && policy->is_encrypted
-               ? key_ring_get(keys, id, writer->key_version, &writer->key)
-               : rc;
-}
-
-int object_writer_new(struct objio *objio,
-                      const struct objio_policy *policy,
-                      struct object_id *id,
-                      struct object_writer **ret_writer)
-{
-    struct object_writer *writer;
-    const struct ec *codec;
-    int rc;
-
-    if (!is_policy_valid(policy)) {
-        return -EINVAL;
-    }
-    rc = objio_codec(objio, policy->k, policy->m, &codec);
-    if (rc != 0) {
-        return rc;
-    }
-    writer = calloc(1, sizeof *writer);
-    if (writer == NULL) {
-        return -ENOMEM;
-    }
-    do {
-        rc = choose_key(objio, policy, id, writer);
-    } while (objio_must_retry(objio, rc));
-    if (rc != 0) {
-        free(writer);
-        return rc;
-    }
-    if (policy->disk_class != DISK_CLASS_ANY) {
-        objio_await_table(objio, policy->disk_class);
-    }
-    writer->objio = objio;
-    writer->policy = *policy;
-    writer->id = *id;
-    writer->codec = codec;
-    writer->place = objio_take_place(objio);
-    writer->n_nodes = placement_n_listed(writer->place.placement, id);
-    memcpy(writer->nodes, placement_nodes(writer->place.placement, id),
-           writer->n_nodes * sizeof *writer->nodes);
-    writer->n_blocks = policy->k + policy->m;
-    (void)pthread_mutex_init(&writer->lock, NULL);
-    *ret_writer = writer;
-    return 0;
-}
-
-void object_writer_free(struct object_writer *writer)
-{
-    if (writer == NULL) {
-        return;
-    }
-    (void)pthread_mutex_destroy(&writer->lock);
-    free(writer->placed);
-    free(writer->is_put);
-    placement_unref(writer->place.placement);
-    cipher_key_wipe(&writer->key);
-    free(writer);
-}
-
-void object_writer_be_patient(struct object_writer *writer)
-{
-    writer->is_patient = true;
-}
-
-void object_writer_use_reserve(struct object_writer *writer)
-{
-    writer->makes_room = true;
-}
-
-void object_writer_join_stream(struct object_writer *writer, uint64_t stream)
-{
-    writer->stream = stream;
-}
-
-void object_writer_cancel(struct object_writer *writer)
-{
-    writer->is_cancelled = true;
-}
-
-uint32_t object_writer_unit(const struct object_writer *writer)
-{
-    uint32_t version =
-        key_version_is_extended(writer->key_version) ? writer->key_version : 0;
-
-    return objio_policy_object_unit(&writer->policy) |
-           key_version_number(version) << 1 |
-           key_version_generation(version) << OBJECT_GENERATION_SHIFT;
-}
-
-uint32_t object_writer_missing(const struct object_writer *writer)
-{
-    return __atomic_load_n(&writer->missing, __ATOMIC_RELAXED);
-}
-
-uint64_t object_writer_layout(const struct object_writer *writer)
-{
-    return object_writer_missing(writer) == 0 &&
-                   !__atomic_load_n(&writer->has_misplaced, __ATOMIC_RELAXED)
-               ? writer->place.layout
-               : 0;
-}
-
-int object_writer_error(int rc)
-{
-    switch (rc) {
-    case 0:
-    case -ENOSPC:
-    case -ETIMEDOUT:
-    case -EHOSTUNREACH:
-    case -ENOMEM:
-        return rc;
-    case -ECANCELED:
-        return -ETIMEDOUT;
-    default:
-        return -EIO;
-    }
-}
 
 static bool is_patient(const struct object_writer *writer)
 {
@@ -511,11 +372,13 @@ static void cancel_running(struct put *put)
     }
 }
 
-/* Record whether the stripe is waiting because too few nodes are up. */
+/* Record whether the stripe is waiting because too few nodes are up. The moment
+ * before a narrower code takes over does not count. */
 static void set_lacking(struct put *put, bool lacks_nodes)
 {
     uint32_t *n_waiting = &put->writer->objio->n_waiting;
 
+    lacks_nodes = lacks_nodes && !write_outage_will_narrow(put->writer);
     if (lacks_nodes && !put->lacks_nodes) {
         (void)__atomic_fetch_add(n_waiting, 1, __ATOMIC_RELAXED);
     } else if (!lacks_nodes && put->lacks_nodes) {
@@ -663,8 +526,9 @@ static int store(struct put *put)
 {
     int64_t now_ms = clock_mono_ms();
     int64_t late_ms = now_ms + PUT_GRACE_MS;
+    int rc = write_outage_check(put->writer);
 
-    for (;;) {
+    while (rc == 0) {
         if (put->lacks_nodes || now_ms >= late_ms) {
             add_new_spares(put->writer);
         }
@@ -681,6 +545,10 @@ static int store(struct put *put)
             return 0;
         } else if (put->writer->is_cancelled) {
             return -ECANCELED;
+        } else if (!is_full(put) &&
+                   (rc = write_outage_examine(
+                        put->writer, now_ms >= put->deadline_ms)) != 0) {
+            break;
         } else if (now_ms >= put->deadline_ms &&
                    objio_must_retry(put->writer->objio, put_error(put))) {
             put->deadline_ms = now_ms + put->writer->objio->config.timeout_ms;
@@ -690,6 +558,7 @@ static int store(struct put *put)
             now_ms = next_round(put, now_ms);
         }
     }
+    return rc;
 }
 
 static int put_stripe(struct object_writer *writer,

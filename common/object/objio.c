@@ -49,6 +49,7 @@ int objio_new(const struct objio_config *config, struct objio **ret_objio)
     objio->place.layout = config->layout;
     (void)pthread_mutex_init(&objio->place_lock, NULL);
     (void)pthread_mutex_init(&objio->lock, NULL);
+    (void)pthread_mutex_init(&objio->outage_lock, NULL);
     clock_cond_init(&objio->place_changed);
     recent_syncs_init(&objio->syncs);
     frame_cache_init(&objio->frame_cache);
@@ -68,6 +69,7 @@ void objio_free(struct objio *objio)
     }
     (void)pthread_mutex_destroy(&objio->lock);
     (void)pthread_mutex_destroy(&objio->place_lock);
+    (void)pthread_mutex_destroy(&objio->outage_lock);
     (void)pthread_cond_destroy(&objio->place_changed);
     placement_unref(objio->place.placement);
     get_merger_free(objio->merger);

@@ -7,6 +7,7 @@
 #include "common/object/get_merger.h"
 #include "common/object/objio.h"
 #include "common/object/recent_syncs.h"
+#include "common/object/write_outage.h"
 
 /* Initial and maximum backoff before failed nodes are retried. */
 #define RETRY_MS_MIN 20
@@ -31,10 +32,13 @@ struct objio {
     /* Codecs by k and m, owned, NULL until first used. Atomic; never changed
      * once set. */
     struct ec *codecs[EC_K_MAX + 1][EC_M_MAX + 1];
-    struct objio_stats stats; /* each atomic */
-    uint32_t n_waiting;       /* atomic: see objio_lacks_nodes() */
-    bool is_throttled;        /* atomic: see objio_set_throttled() */
-    _Atomic bool is_waived;   /* see write_quorum_waive() */
+    struct objio_stats stats;    /* each atomic */
+    uint32_t n_waiting;          /* atomic: see objio_lacks_nodes() */
+    bool is_throttled;           /* atomic: see objio_set_throttled() */
+    _Atomic bool is_waived;      /* see write_quorum_waive() */
+    _Atomic bool may_narrow;     /* see write_outage_allow_narrowing() */
+    pthread_mutex_t outage_lock; /* guards outages; before place_lock */
+    struct write_outage outages[DISK_CLASSES];
     /* Moving averages of how long healthy stripe reads take, atomic: of at most
      * SMALL_READ_MAX bytes, and of more. */
     uint64_t latency_us[2];

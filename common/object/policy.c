@@ -417,8 +417,8 @@ bool policy_narrow(struct objio_policy *policy, uint32_t n_nodes)
     if (n_nodes <= n_beyond) {
         return false;
     }
-    policy->m = MIN(MAX(policy->m, 1), n_nodes - 1);
-    policy->k = n_nodes - policy->m;
+    policy->m = MAX(policy->m, 1);
+    policy->k = n_nodes > policy->m ? n_nodes - policy->m : 1;
     policy->min_write = policy->k + n_beyond;
     policy->is_narrow = true;
     return true;

@@ -108,11 +108,11 @@ uint32_t policy_of_object(const struct object_id *id,
 struct objio_policy policy_to_objio(uint32_t policy,
                                     const struct objio_policy *defaults);
 
-/* Fit `*policy` to `n_nodes`, which are fewer than its min_write. The result
- * has one block for each node, and as many parity blocks as before if that is
- * possible, but at least one. A write must store as many blocks beyond k as
- * before, and at least one, so the data survives a further failure. Returns
- * false, and changes nothing, if there is no such code. */
+/* Fit `*policy` to `n_nodes`, which are fewer than its min_write, by lowering k
+ * until each block has a node, or to 1. The parity blocks stay, and so does the
+ * number of blocks beyond k that a write must store. Both become at least one,
+ * so the data survives a further failure. Returns false, and changes nothing,
+ * if the nodes are too few for that. */
 bool policy_narrow(struct objio_policy *policy, uint32_t n_nodes);
 
 /* Whether a number from an untrusted source is 0 or a valid packed policy. */
