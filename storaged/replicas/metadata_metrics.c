@@ -82,6 +82,10 @@ static const struct column shard_columns[] = {
       OF_SHARD(n_endangered) },
     { "gabion_shard_lost_objects",
       "Objects that have lost too many blocks to be read", OF_SHARD(n_lost) },
+    { "gabion_shard_narrow_bytes",
+      "File data that has a narrower code than its policy, and awaits "
+      "conversion",
+      OF_SHARD(narrow_size) },
 };
 
 /* For meta_router_visit(). */

@@ -8,12 +8,14 @@
 #include <sys/param.h>
 
 #include "cluster/calls/block_client.h"
+#include "cluster/map/cluster_classes.h"
 #include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/restore_stream.h"
 #include "common/object/stripe.h"
+#include "common/object/write_outage.h"
 #include "common/thread/lock_guard.h"
 #include "common/token_bucket.h"
 #include "proto/block.pb-c.h"
@@ -558,7 +560,12 @@ static int make_objio(struct restore_service *service)
     block_client_set_background(service->client);
     config.io = block_client_io(service->client);
     config.layout = cluster_map_layout(service->options.map);
-    return objio_new(&config, &service->objio);
+    rc = objio_new(&config, &service->objio);
+    if (rc == 0) {
+        write_outage_allow_narrowing(
+            service->objio, cluster_classes_may_narrow(service->options.map));
+    }
+    return rc;
 }
 
 int restore_service_set_map(struct restore_service *service,
@@ -570,6 +577,8 @@ int restore_service_set_map(struct restore_service *service,
     service->limit.bytes = map->repair_bytes_per_s;
     (void)pthread_mutex_unlock(&service->lock);
     if (rc == 0) {
+        write_outage_allow_narrowing(service->objio,
+                                     cluster_classes_may_narrow(map));
         objio_set_placement(service->objio, map->placement,
                             cluster_map_layout(map));
     }

@@ -1,4 +1,5 @@
 /* Queueing files for the rewriter when their data is committed. */
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_rewrite.h"
@@ -42,7 +43,8 @@ static int note_fragments(struct meta_db *db,
                    : meta_rewrite_enqueue(db, inode->ino, META_REWRITE_REGIONS);
 }
 
-static bool is_of_policy(const Gabion__CommitWrites *op,
+static bool is_of_policy(const struct meta_db *db,
+                         const Gabion__CommitWrites *op,
                          const Gabion__Extent *extent,
                          uint32_t policy)
 {
@@ -56,6 +58,11 @@ static bool is_of_policy(const Gabion__CommitWrites *op,
     object = op->object[extent->object - 1];
     object_id_decode(object->id.data, &id);
     written = policy_of_object(&id, object->k, object->m, object->unit);
+    /* The scan of the tiers converts it once that is possible. */
+    if (object->is_narrow &&
+        meta_db_feature_level(db) >= FEATURE_LEVEL_NARROW) {
+        return policy_is_encrypted(written) == policy_is_encrypted(policy);
+    }
     return policy != 0
                ? written == policy_hot(policy) || written == policy_cold(policy)
                : written == policy_pack(object->k, object->m);
@@ -64,14 +71,15 @@ static bool is_of_policy(const Gabion__CommitWrites *op,
 /* Whether the written data does not match the file's policy, because the mount
  * stored it before it learned of the policy. For the default policy, 0, the
  * shard knows only that it neither encrypts nor compresses. */
-static bool has_other_code(const Gabion__CommitWrites *op,
+static bool has_other_code(const struct meta_db *db,
+                           const Gabion__CommitWrites *op,
                            const Gabion__FileWrite *file,
                            const struct meta_inode *inode)
 {
     bool has = false;
 
     for (size_t i = 0; i < file->n_extent && !has; i++) {
-        has = !is_of_policy(op, file->extent[i], inode->policy);
+        has = !is_of_policy(db, op, file->extent[i], inode->policy);
     }
     return has;
 }
@@ -86,7 +94,7 @@ int apply_note_rewrite(struct meta_db *db,
     if (leaves_fragments(file, inode)) {
         rc = note_fragments(db, file, inode);
     }
-    if (rc == 0 && has_other_code(op, file, inode)) {
+    if (rc == 0 && has_other_code(db, op, file, inode)) {
         rc = meta_rewrite_enqueue(db, inode->ino, META_REWRITE_CODING);
     }
     return rc;

@@ -156,6 +156,7 @@ static int commit(const struct extent_mover *mover,
     object.unit = info->unit;
     object.missing = info->missing;
     object.layout = info->layout;
+    object.is_narrow = info->is_narrow;
     body.object = &object;
     body.n_old = moves->n_old;
     body.old = moves->old;

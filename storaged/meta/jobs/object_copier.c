@@ -242,10 +242,16 @@ int object_copier_run(struct object_copier *copier,
             .unit = object_writer_unit(writer),
             .missing = object_writer_missing(writer),
             .layout = object_writer_layout(writer),
+            .is_narrow = policy->is_narrow,
         };
     }
     object_writer_free(writer);
-    return rc;
+    return rc == -ERR_TOO_WIDE ? -EHOSTUNREACH : rc;
+}
+
+struct objio *object_copier_objio(const struct object_copier *copier)
+{
+    return copier->config.objio;
 }
 
 int object_copier_new(const struct object_copier_config *config,

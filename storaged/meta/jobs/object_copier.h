@@ -31,6 +31,9 @@ void object_copier_free(struct object_copier *copier); /* NULL is allowed */
  * scheduler does not see. Takes no lock. */
 void object_copier_note_client(struct object_copier *copier);
 
+/* The objio of its configuration, borrowed. */
+struct objio *object_copier_objio(const struct object_copier *copier);
+
 /* A copy request. */
 struct object_copy {
     const struct rewrite_plan *plan; /* borrowed: not empty */
@@ -44,7 +47,8 @@ struct object_copy {
 
 /* Concatenate the plan's pieces into the new object and make it durable.
  * Errors: -ECANCELED; -EIO a piece is temporarily or permanently unreadable, or
- * a key is missing; those of object_writer_put() and object_writer_sync() */
+ * a key is missing; those of object_writer_put() and object_writer_sync(), with
+ * -EHOSTUNREACH for -ERR_TOO_WIDE */
 MUST_CHECK int object_copier_run(struct object_copier *copier,
                                  struct object_copy *copy,
                                  struct object_info *ret_info);

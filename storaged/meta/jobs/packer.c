@@ -10,6 +10,7 @@
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "common/object/write_outage.h"
 #include "common/sorted.h"
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/query/meta_read_inline.h"
@@ -188,6 +189,27 @@ static int add_item(const struct packer_scan *scan,
     return rc == -ENOENT ? 0 : rc;
 }
 
+/* A pack that a client waits for narrows its code as that client's own writes
+ * do. Its first attempt may be what reveals the outage. */
+static int move_pack(const struct packer_scan *scan)
+{
+    struct objio *objio = object_copier_objio(scan->mover->copier);
+    struct objio_policy *policy = &scan->plan->policy;
+    int rc;
+
+    if (scan->mover->is_awaited) {
+        write_outage_fit(objio, policy);
+    }
+    rc = extent_mover_run(scan->mover, scan->plan, false);
+    if (rc == -EHOSTUNREACH && scan->mover->is_awaited && !policy->is_narrow) {
+        write_outage_fit(objio, policy);
+        rc = policy->is_narrow
+                 ? extent_mover_run(scan->mover, scan->plan, false)
+                 : rc;
+    }
+    return rc;
+}
+
 /* Store one pack of the first of the `n` items. `*ret_n` is how many it has
  * dealt with. */
 static int store_pack(const struct packer_scan *scan,
@@ -210,7 +232,7 @@ static int store_pack(const struct packer_scan *scan,
         rc = add_item(scan, &items[(*ret_n)++], pack);
     }
     if (rc == 0 && plan->n > 0) {
-        rc = extent_mover_run(scan->mover, plan, false);
+        rc = move_pack(scan);
     }
     free(pack);
     return rc;

@@ -31,6 +31,7 @@ static bool has_code(const struct object_info *object,
 {
     return object_id_class(&object->id) == policy->disk_class &&
            object->k == policy->k && object->m == policy->m &&
+           object->is_narrow == policy->is_narrow &&
            (object->unit & ~OBJECT_KEY_BITS) ==
                objio_policy_object_unit(policy) &&
            is_encrypted(object) == policy->is_encrypted;
@@ -53,6 +54,7 @@ static struct objio_policy policy_of(const struct object_info *object,
         .is_encrypted = is_encrypted(object),
         .is_compressed = object_is_compressed(object),
         .disk_class = (uint8_t)object_id_class(&object->id),
+        .is_narrow = object->is_narrow,
     };
 }
 

@@ -534,7 +534,7 @@ static void move_unused(struct rewriter *rewriter)
         refresh_map(rewriter);
     }
     shard_job_report(rewriter->job.shard, &limit,
-                     "cannot move data to its cold tier",
+                     "cannot move data to its cold tier or full code",
                      rc != -ESTALE && rc != -EALREADY ? rc : 0);
 }
 
@@ -552,9 +552,9 @@ static int64_t rewriter_step(void *context)
         return LOOK_MS;
     }
     refresh_map(rewriter);
-    has_tiers =
-        rewriter->map->n_hot_tiers > 0 &&
-        shard_feature_level(rewriter->job.shard) >= FEATURE_LEVEL_CLASSES;
+    has_tiers = shard_feature_level(rewriter->job.shard) >=
+                (rewriter->map->n_hot_tiers > 0 ? FEATURE_LEVEL_CLASSES
+                                                : FEATURE_LEVEL_NARROW);
     rewriter->plan = malloc(sizeof *rewriter->plan);
     if (has_tiers) {
         move_unused(rewriter);

@@ -15,8 +15,11 @@
  *                    packed into shared objects (packer.h), and so are small
  *                    synced writes when their mount requests it.
  *   hot tiers        Unused data moves to its cold tier (tier_scan.h).
+ *   narrow objects   Data that was written while too few nodes were up gets the
+ *                    code of its policy, in the same scan.
  *
- * With rewrite_after = 0, only requests, tiers and changed policies cause work.
+ * With rewrite_after = 0, only requests, changed policies and that scan cause
+ * work.
  *
  * It works only while this replica is the leader. Requests have a thread of
  * their own. After a crash, the next leader finds the same work

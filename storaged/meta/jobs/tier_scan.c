@@ -7,7 +7,9 @@
 #include "cluster/map/cluster_classes.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/object/policy.h"
+#include "common/object/write_outage.h"
 #include "common/sorted.h"
 #include "common/thread/backoff.h"
 
@@ -29,12 +31,13 @@
 
 /* The search for one plan. */
 struct search {
-    struct tier_scan *scan;    /* borrowed */
-    struct rewrite_plan *plan; /* borrowed */
-    uint32_t tier;
+    struct tier_scan *scan;        /* borrowed */
+    struct rewrite_plan *plan;     /* borrowed */
+    const struct cluster_map *map; /* borrowed */
+    uint32_t tier;                 /* a hot one, or META_TIER_NARROW */
     int64_t now_ns;
     int64_t age_max_ns; /* of any hot data */
-    uint32_t cold;      /* the plan's policy */
+    uint32_t target;    /* the plan's policy */
     bool is_shared;     /* the plan is of one object, which clones share */
 
     /* Of the current object. */
@@ -68,11 +71,11 @@ static bool is_due(struct search *search, const struct meta_use *use)
  * dead bytes among live ones. */
 static bool fits(const struct search *search,
                  const struct meta_piece *piece,
-                 uint32_t cold)
+                 uint32_t target)
 {
     const struct rewrite_plan *plan = search->plan;
 
-    if (cold != search->cold || plan->n == REWRITE_PIECES_MAX ||
+    if (target != search->target || plan->n == REWRITE_PIECES_MAX ||
         ino_realm(piece->ino) != ino_realm(plan->pieces[0].ino)) {
         return false;
     }
@@ -83,25 +86,41 @@ static bool fits(const struct search *search,
            piece->length <= OBJECT_SIZE_MAX - plan->bytes;
 }
 
+/* The policy that narrow data would be written with now, unless it is cold. */
+static uint32_t choose_wide(struct search *search, const struct meta_use *use)
+{
+    const struct cluster_map *map = search->map;
+
+    if (use->policy == 0) {
+        return policy_pack(map->policy.k, map->policy.m);
+    }
+    return is_due(search, use)
+               ? policy_cold(use->policy)
+               : policy_for_writes(use->policy, cluster_classes_spilling(map));
+}
+
 static void visit(void *context, const struct meta_use *use)
 {
     struct search *search = context;
     struct rewrite_plan *plan = search->plan;
     const struct meta_piece *piece = &use->piece;
-    uint32_t cold = policy_cold(use->policy);
+    bool is_narrow = search->tier == META_TIER_NARROW;
+    uint32_t target =
+        is_narrow ? choose_wide(search, use) : policy_cold(use->policy);
 
     search->scan->n_pieces++;
-    if (!policy_has_tiers(use->policy) || policy_shape(cold) == search->tier) {
+    if (!is_narrow && (!policy_has_tiers(use->policy) ||
+                       policy_shape(target) == search->tier)) {
         return;
     }
     /* A snapshot stays encrypted if its file no longer is. */
-    cold |= object_id_key(&piece->object.id) != 0 ? POLICY_ENCRYPTED : 0;
-    if (!is_due(search, use)) {
+    target |= object_id_key(&piece->object.id) != 0 ? POLICY_ENCRYPTED : 0;
+    if (!is_narrow && !is_due(search, use)) {
         search->is_in_use = true;
-    } else if (plan->n > 0 && !fits(search, piece, cold)) {
+    } else if (plan->n > 0 && !fits(search, piece, target)) {
         search->has_more = true;
     } else {
-        search->cold = cold;
+        search->target = target;
         search->is_shared = piece->live > piece->object.size;
         plan->pieces[plan->n++] = *piece;
         plan->bytes += piece->length;
@@ -187,6 +206,28 @@ static int carry_out(const struct search *search,
     return rc == -EIO ? 0 : rc;
 }
 
+/* A copy with missing blocks could be less safe than narrow data. That copy
+ * therefore needs all nodes, and is skipped while some are known to be down. */
+static int move_plan(const struct search *search,
+                     const struct extent_mover *mover,
+                     struct object_id from)
+{
+    struct objio_policy *policy = &search->plan->policy;
+    struct extent_mover paced = *mover;
+
+    *policy = policy_to_objio(search->target, &search->map->policy);
+    paced.can_wait = cluster_classes_spilling(search->map) == 0;
+    if (search->tier == META_TIER_NARROW) {
+        policy->min_write = policy->k + policy->m;
+        if (write_outage_effect(object_copier_objio(mover->copier), policy,
+                                NULL) != OUTAGE_NONE) {
+            search->scan->first = search->plan->pieces[0];
+            return 0;
+        }
+    }
+    return carry_out(search, &paced, from);
+}
+
 static void end_pass(struct tier_scan *scan, const struct cluster_map *map)
 {
     /* A disk that has stalled once must not postpone a small pass for long. */
@@ -217,7 +258,7 @@ static int64_t find_age_max(const struct tier_scan *scan,
 /* Policies with different cold tiers can have the same hot one. */
 static bool is_listed_earlier(const struct cluster_map *map, size_t index)
 {
-    for (size_t i = 0; i < index; i++) {
+    for (size_t i = 0; i < index && index < map->n_hot_tiers; i++) {
         if (policy_shape(map->hot_tiers[i]) ==
             policy_shape(map->hot_tiers[index])) {
             return true;
@@ -232,7 +273,10 @@ int tier_scan_step(struct tier_scan *scan,
                    struct rewrite_plan *plan,
                    int64_t now_ns)
 {
-    struct search search = { .scan = scan, .plan = plan, .now_ns = now_ns };
+    struct search search = {
+        .scan = scan, .plan = plan, .map = map, .now_ns = now_ns
+    };
+    bool has_narrow = shard_feature_level(mover->shard) >= FEATURE_LEVEL_NARROW;
     const struct object_id from = scan->after;
     int64_t begin_ns = clock_mono_ns();
     int rc;
@@ -240,11 +284,13 @@ int tier_scan_step(struct tier_scan *scan,
     if (clock_mono_ms() < scan->due_ms) {
         return -EALREADY;
     }
-    if (scan->tier_index >= map->n_hot_tiers) {
+    if (scan->tier_index >= map->n_hot_tiers + has_narrow) {
         end_pass(scan, map);
         return -EALREADY;
     }
-    search.tier = policy_shape(map->hot_tiers[scan->tier_index]);
+    search.tier = scan->tier_index < map->n_hot_tiers
+                      ? policy_shape(map->hot_tiers[scan->tier_index])
+                      : META_TIER_NARROW;
     search.age_max_ns = find_age_max(scan, map, policy_class(search.tier));
     rc = is_listed_earlier(map, scan->tier_index)
              ? -ENOENT
@@ -256,11 +302,7 @@ int tier_scan_step(struct tier_scan *scan,
         return 0;
     }
     if (rc == 0 && plan->n > 0) {
-        struct extent_mover paced = *mover;
-
-        paced.can_wait = cluster_classes_spilling(map) == 0;
-        plan->policy = policy_to_objio(search.cold, &map->policy);
-        rc = carry_out(&search, &paced, from);
+        rc = move_plan(&search, mover, from);
     }
     if (rc != 0) {
         scan->refused_ms =

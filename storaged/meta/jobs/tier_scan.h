@@ -1,5 +1,6 @@
 /* Finds the data in hot tiers that is due for its cold tier, and has the
- * rewriter's mover move it (docs/design/tiers.md).
+ * rewriter's mover move it (docs/design/tiers.md). Data that has a narrower
+ * code than its policy is one more tier, and is always due.
  *
  * A *pass* visits the objects of all hot tiers, so its cost does not grow with
  * the cold data. It keeps no state on disk: a new leader begins a new pass. */
@@ -10,8 +11,8 @@
 
 /* Zero it. All members are private. */
 struct tier_scan {
-    size_t tier_index;             /* in the map's hot_tiers */
-    struct object_id after;        /* the objects up to this one are done */
+    size_t tier_index;      /* in the map's hot_tiers; one more: narrow */
+    struct object_id after; /* the objects up to this one are done */
     struct object_id singly_until; /* after a failure, each has its own plan */
     struct meta_piece first;       /* of the last plan */
     int64_t due_ms;                /* of the next step */

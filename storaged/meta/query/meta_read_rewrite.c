@@ -5,6 +5,7 @@
 
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_extent.h"
+#include "storaged/meta/db/meta_object.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 int meta_read_sparse(struct meta_reader *reader,
@@ -36,7 +37,9 @@ static struct meta_piece to_piece(sqlite3_stmt *row)
                     .k = (uint32_t)sqlite3_column_int64(row, 7),
                     .m = (uint32_t)sqlite3_column_int64(row, 8),
                     .unit = (uint32_t)sqlite3_column_int64(row, 9),
-                    .missing = (uint32_t)sqlite3_column_int64(row, 10) },
+                    .missing = (uint32_t)sqlite3_column_int64(row, 10),
+                    .is_narrow = (sqlite3_column_int64(row, 9) &
+                                  META_UNIT_NARROW) != 0 },
         .live = meta_sql_u64(row, 11),
         .died = sqlite3_column_count(row) > 12 ? meta_sql_u64(row, 12) : 0,
     };
@@ -228,6 +231,9 @@ static const char of_class[] =
     OF_TIER("", "serial & 3 = ?3 AND " OBJECT_IS_MARKED_SQL);
 static const char of_no_class[] =
     OF_TIER("INDEXED BY object_policy", "NOT (" OBJECT_IS_MARKED_SQL ")");
+static const char narrow[] =
+    "SELECT session, serial FROM object WHERE (session, serial) > (?4, ?5)"
+    " AND " META_IS_NARROW " AND live > 0 ORDER BY session, serial";
 
 /* An old extent follows the last policy that its file has had. */
 static const char uses[] =
@@ -248,7 +254,9 @@ int meta_read_of_tier(struct meta_reader *reader,
     sqlite3_stmt *rows = NULL;
     int rc = meta_sql_query(
         &reader->sql,
-        policy_class(tier) != DISK_CLASS_ANY ? of_class : of_no_class,
+        tier == META_TIER_NARROW               ? narrow
+        : policy_class(tier) != DISK_CLASS_ANY ? of_class
+                                               : of_no_class,
         SQL_VALUES(policy_k(tier), policy_m(tier), policy_class(tier),
                    after->session, after->serial),
         &rows);

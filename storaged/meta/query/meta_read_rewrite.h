@@ -96,6 +96,10 @@ MUST_CHECK int meta_read_skip_unnoted(struct meta_reader *reader,
                                       const struct meta_rewrite_item *note,
                                       uint64_t *offset);
 
+/* As a tier: the objects that have a narrower code than their policy. Needs
+ * FEATURE_LEVEL_NARROW. */
+#define META_TIER_NARROW 0u
+
 /* List the live objects after `after` that have the coding and class of `tier`.
  * This and the next function need FEATURE_LEVEL_CLASSES. */
 MUST_CHECK int meta_read_of_tier(struct meta_reader *reader,

@@ -86,7 +86,8 @@ int meta_read_policies(struct meta_reader *reader,
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* Clones can make an object's live bytes exceed its size. */
+/* Clones can make an object's live bytes exceed its size. An object that only a
+ * backup needs is not converted. */
 static int count_narrow(struct meta_reader *reader,
                         Gabion__ShardStatsReply *reply)
 {
@@ -94,7 +95,9 @@ static int count_narrow(struct meta_reader *reader,
     int rc = meta_db_feature_level(reader->db) >= FEATURE_LEVEL_NARROW
                  ? meta_sql_fetch(&reader->sql,
                                   "SELECT count(*), sum(min(size, live)) FROM"
-                                  " object WHERE live > 0 AND " META_IS_NARROW,
+                                  " object WHERE live > 0 AND " META_IS_NARROW
+                                  " AND (session, serial) NOT IN (SELECT "
+                                  "session, serial FROM kept)",
                                   NULL, 0, sums)
                  : 0;
 
