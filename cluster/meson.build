@@ -41,6 +41,7 @@ cluster_sources = files(
   'map/shard_plan.c',
   'map/topology.c',
   'map/weight.c',
+  'map/write_needs.c',
   'map/zone.c',
   'meta/byte_set.c',
   'meta/initial_attr.c',

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "cluster/map/pair.h"
+#include "cluster/map/write_needs.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -249,7 +249,7 @@ static uint64_t room_of_tier(const struct cluster_space *all,
                              uint32_t tier)
 {
     struct objio_policy coding = policy_to_objio(tier, &map->policy);
-    uint32_t n_needed = pair_is_detached(map) ? coding.k : coding.min_write;
+    uint32_t n_needed = write_needs_blocks(map, tier, UINT32_MAX);
     struct room whole = { 0 };
     struct room degraded = { 0 };
     struct cluster_space space;

@@ -6,7 +6,7 @@
 #include "cluster/health/key_status.h"
 #include "cluster/health/node_groups.h"
 #include "cluster/map/failure_domain.h"
-#include "cluster/map/pair.h"
+#include "cluster/map/write_needs.h"
 #include "common/object/policy.h"
 #include "common/sorted.h"
 
@@ -296,7 +296,7 @@ struct host_tolerance host_tolerance_get_writable(
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         n_up += status->nodes[i].up;
     }
-    return assess(status, n_up - (int)pair_min_write(status->map));
+    return assess(status, n_up - (int)write_needs_nodes(status->map, 0));
 }
 
 bool host_tolerance_needs_spread(const struct cluster_map *map)

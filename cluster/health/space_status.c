@@ -2,7 +2,7 @@
 
 #include "cluster/health/node_groups.h"
 #include "cluster/map/cluster_space.h"
-#include "cluster/map/pair.h"
+#include "cluster/map/write_needs.h"
 #include "common/object/policy.h"
 #include "common/sorted.h"
 
@@ -121,12 +121,15 @@ static enum writes_state to_state(size_t n_failing, size_t n)
     return n_failing < n ? WRITES_SOME_FAIL : WRITES_FAIL;
 }
 
-/* A stripe needs min_write nodes of its partition, including the spares. */
+/* A stripe needs min_write nodes of its partition, including the spares. Only
+ * nodes that are down narrow its code; full ones do not. */
 static enum writes_state assess_table(const struct cluster_status *status,
-                                      const struct placement *placement,
-                                      uint32_t min_write,
+                                      uint32_t policy,
                                       struct disks_status *disks)
 {
+    const struct placement *placement =
+        placement_of_class(status->map->placement, policy_class(policy));
+    uint32_t min_write = write_needs_blocks(status->map, policy, UINT32_MAX);
     const uint32_t *list = placement_table(placement);
     uint32_t n_lists = placement_n_partitions(placement);
     uint32_t width = placement_width(placement);
@@ -149,9 +152,11 @@ static enum writes_state assess_table(const struct cluster_status *status,
             n_up += node->up;
             n_full += is_data_full(node);
         }
-        if (n_up - n_full < min_write) {
+        if (n_up - n_full < write_needs_blocks(status->map, policy, n_up)) {
             n_failing++;
             disks->lacks_space |= n_full > 0;
+        } else {
+            disks->is_narrow |= n_up < min_write;
         }
     }
     return to_state(n_failing, n_lists);
@@ -162,20 +167,12 @@ static enum writes_state assess_table(const struct cluster_status *status,
 static void assess_data(const struct cluster_status *status,
                         struct disks_status *disks)
 {
-    const struct cluster_map *map = status->map;
     const struct policy_list used = status_list_policies(status);
 
-    disks->writes =
-        assess_table(status, map->placement, pair_min_write(map), disks);
+    disks->writes = assess_table(status, 0, disks);
     for (size_t i = 0; i < used.n && disks->writes != WRITES_SOME_FAIL; i++) {
-        const struct objio_policy how =
-            policy_to_objio(used.policies[i], &map->policy);
-
-        if (how.disk_class != DISK_CLASS_ANY &&
-            assess_table(status,
-                         placement_of_class(map->placement, how.disk_class),
-                         pair_is_detached(map) ? how.k : how.min_write,
-                         disks) != disks->writes) {
+        if (policy_class(used.policies[i]) != DISK_CLASS_ANY &&
+            assess_table(status, used.policies[i], disks) != disks->writes) {
             disks->writes = WRITES_SOME_FAIL;
         }
     }

@@ -22,6 +22,7 @@ struct disks_status {
     /* of file data: under the default policy, and those that name a class */
     enum writes_state writes;
     bool lacks_space; /* full disks are a cause of failing writes */
+    bool is_narrow;   /* some writes succeed only with a narrower code */
 };
 
 struct space_status {

@@ -14,8 +14,3 @@ bool pair_is_detached(const struct cluster_map *map)
     return map->feature_level >= FEATURE_LEVEL_COHERENCE && n_dead > 0 &&
            n_alive == 1 && map->shards[0].n_replicas == 2;
 }
-
-uint32_t pair_min_write(const struct cluster_map *map)
-{
-    return pair_is_detached(map) ? map->policy.k : map->policy.min_write;
-}

@@ -8,6 +8,3 @@
  * of two replicas cannot declare the other dead, so this follows only from an
  * administrator's command. */
 bool pair_is_detached(const struct cluster_map *map);
-
-/* The blocks that a write with the default policy needs now, in any cluster. */
-uint32_t pair_min_write(const struct cluster_map *map);

@@ -9,7 +9,7 @@
 
 #include "cli/local_server.h"
 #include "cluster/health/node_set.h"
-#include "cluster/map/pair.h"
+#include "cluster/map/write_needs.h"
 #include "ctl/status/status_disks.h"
 #include "ctl/status/status_nodes.h"
 #include "ctl/status/status_space.h"
@@ -455,7 +455,7 @@ static void advise_replicas(struct advice *advice)
 static void advise_writes(struct advice *advice)
 {
     const struct sample *sample = advice->sample;
-    uint32_t n_needed = pair_min_write(sample->status.map);
+    uint32_t n_needed = write_needs_nodes(sample->status.map, 0);
 
     if (sample->n_up < n_needed) {
         add_problem(advice, SEVERITY_CRITICAL, "file data cannot be written");

@@ -55,14 +55,15 @@ static void print_tolerance(const struct cluster_map *conf)
     } else {
         (void)printf("survives: the loss of any %" PRIu32 " disk%s%s\n", n,
                      n > 1 ? "s" : "",
-                     conf->policy.min_write == conf->n_nodes
+                     conf->strict_policy &&
+                             conf->policy.min_write == conf->n_nodes
                          ? ", but writes stop while it is down"
                          : "");
     }
 }
 
 /* Suggest the widest code that survives as much. With one parity block it needs
- * all disks for a write, so that is the second choice. */
+ * all disks for a write under strict_policy. */
 static void suggest_policy(const struct cluster_map *conf)
 {
     const struct objio_policy *policy = &conf->policy;
@@ -80,8 +81,9 @@ static void suggest_policy(const struct cluster_map *conf)
         "hint:     'gabion config set policy %s' gives %" PRIu32
         " %% more space with the same tolerance, but fewer nines%s\n",
         text, 100 * k * (policy->k + policy->m) / ((k + m) * policy->k) - 100,
-        k + 1 == n ? ",\n          and writes then stop while a disk is down"
-                   : "");
+        conf->strict_policy && k + 1 == n
+            ? ",\n          and writes then stop while a disk is down"
+            : "");
 }
 
 void server_welcome_print_created(struct server_disks *disks,

@@ -8,6 +8,8 @@
 #include "cli/output/size_text.h"
 #include "cluster/health/host_tolerance.h"
 #include "cluster/map/failure_domain.h"
+#include "cluster/map/write_needs.h"
+#include "common/feature.h"
 #include "common/mix64.h"
 #include "common/object/policy.h"
 #include "common/rpc_address.h"
@@ -113,7 +115,8 @@ static void print_tolerance(const struct cluster_status *status, FILE *file)
     struct host_tolerance kept = host_tolerance_get(status);
     struct host_tolerance writable = host_tolerance_get_writable(status);
     int n_nodes = status->n_losable;
-    int n_writable = MIN(n_nodes, (int)(map->n_nodes - map->policy.min_write));
+    int n_writable =
+        MIN(n_nodes, (int)(map->n_nodes - write_needs_nodes(map, 0)));
 
     if (is_pair(map) && map->policy.m > 0) {
         (void)fputs("survives: the loss of either disk, but only after 'gabion "
@@ -204,6 +207,7 @@ int forecast_print(const struct cluster_map *conf,
     int rc = place(conf, &status.map);
 
     if (rc == 0) {
+        status.map->feature_level = FEATURE_LEVEL_MAX; /* as it will be */
         rc = assume_healthy(&status);
     }
     if (rc == 0) {

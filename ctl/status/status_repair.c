@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "cli/output/size_text.h"
+#include "cluster/health/space_status.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_disks.h"
 #include "ctl/status/status_nodes.h"
@@ -146,6 +147,16 @@ void status_print_repair(const struct cluster_status *status, FILE *file)
                repair->n_lost == 0 && repair->n_damaged == 0) {
         (void)fputs("blocks: none missing or misplaced\n", file);
     }
+    if (repair->n_narrow > 0) {
+        (void)fprintf(file,
+                      "narrow: %s in %" PRIu64
+                      " object%s to convert to the code of the policy%s\n",
+                      size_text(repair->narrow_size).text, repair->n_narrow,
+                      repair->n_narrow == 1 ? "" : "s",
+                      repair->n_absent > 0 || repair->n_nodes_needed > 0
+                          ? ", once enough nodes are up"
+                          : "");
+    }
     if (repair->rewrite_bytes_per_s > 0) {
         (void)fprintf(file,
                       "compaction: %" PRIu64 " objects and files to rewrite, "
@@ -161,6 +172,7 @@ void status_put_repair(const struct cluster_status *status, json_t **object)
     const struct repair_status *repair = &status->repair;
     json_t *state = json_object();
     json_t *rewrite = json_object();
+    json_t *narrow = json_object();
 
     json_put(&state, "objects", json_uint(repair->n_objects));
     json_put(&state, "endangered", json_uint(repair->n_endangered));
@@ -178,6 +190,11 @@ void status_put_repair(const struct cluster_status *status, json_t **object)
                            : ""));
     json_put(&rewrite, "waiting", json_uint(repair->n_rewrite));
     json_put(&rewrite, "bytes_per_s", json_uint(repair->rewrite_bytes_per_s));
+    json_put(&narrow, "objects", json_uint(repair->n_narrow));
+    json_put(&narrow, "bytes", json_uint(repair->narrow_size));
+    json_put(&narrow, "writes",
+             json_boolean(status_space_get(status).data.is_narrow));
     json_put(object, "repair", state);
     json_put(object, "rewrite", rewrite);
+    json_put(object, "narrow", narrow);
 }

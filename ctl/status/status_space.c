@@ -65,6 +65,10 @@ void status_space_print(const struct space_status *space, FILE *file)
                       space->data.writes == WRITES_FAIL ? "" : "some ",
                       space->data.lacks_space ? "delete files, or add disks"
                                               : "too few nodes are up");
+    } else if (space->data.is_narrow) {
+        (void)fputs("writes: file data is stored with a narrower code: too few "
+                    "nodes are up for its policy\n",
+                    file);
     }
     if (space->metadata.writes != WRITES_OK) {
         (void)fprintf(file,

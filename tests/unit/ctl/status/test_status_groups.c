@@ -4,6 +4,7 @@
 #include <check.h>
 
 #include "cluster/health/class_status.h"
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "tests/lib/status_scene.h"
 #include "tests/run_suite.h"
@@ -126,6 +127,22 @@ START_TEST(a_class_can_take_writes_while_the_default_policy_cannot)
 }
 END_TEST
 
+START_TEST(writes_are_narrow_unless_the_level_or_the_setting_forbids_it)
+{
+    scene_open(6, 6, 0);
+    scene_take_down(0);
+    scene.map->feature_level = FEATURE_LEVEL_NARROW;
+    CHECK_LACKS(scene_print(SCENE_TEXT), "writes:");
+    scene_take_down(1);
+    CHECK_HAS(scene_print(SCENE_TEXT), "is stored with a narrower code");
+    scene.map->strict_policy = _i == 0;
+    scene.map->feature_level -= _i == 1;
+    scene.nodes[2].available = scene.nodes[3].available =
+        _i == 2 ? 0 : SCENE_DISK_BYTES;
+    CHECK_HAS(scene_print(SCENE_TEXT), "writes: file data cannot be stored");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("status_groups");
@@ -137,6 +154,9 @@ int main(void)
     tcase_add_test(tcase, a_failed_host_hides_no_other_problem);
     tcase_add_test(tcase, each_class_has_its_space_and_tolerance);
     tcase_add_test(tcase, losses_count_by_the_table_of_the_class);
+    tcase_add_loop_test(
+        tcase, writes_are_narrow_unless_the_level_or_the_setting_forbids_it, 0,
+        3);
     tcase_add_test(tcase, spilling_and_a_full_class_are_reported);
     tcase_add_test(tcase,
                    a_class_can_take_writes_while_the_default_policy_cannot);
