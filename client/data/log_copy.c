@@ -1,5 +1,6 @@
-/* Sending an uncommitted object again after its sync has failed, its id has
- * been refused, or its file has moved to another shard.
+/* Sending an uncommitted object again after its sync has failed, its code has
+ * turned out too wide, its id has been refused, or its file has moved to
+ * another shard.
  *
  * Stripes that have left the memory are durable, and are read back. The
  * copy has the same bytes at the same offsets under a new id, and goes to the
@@ -9,6 +10,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "client/data/log_env.h"
 #include "client/data/log_impl.h"
 
 /* Nodes that lose so many copies in a row fail the call. The data is kept. */
@@ -49,7 +51,8 @@ static int copy_stripes(struct log_object *object, enum log_wait wait)
     while (rc == 0 && log_object_size(object->copy) < info.size) {
         rc = log_object_wait(object->copy, wait);
         if (rc == 0) {
-            rc = copy_stripe(object, &info, space);
+            rc = object->copy->is_too_wide ? -EIO
+                                           : copy_stripe(object, &info, space);
         }
     }
     free(space);
@@ -70,7 +73,8 @@ static int try_copy(struct log_object *object,
         object->copy = NULL;
     }
     if (object->copy == NULL) {
-        rc = log_object_new_unkept(object->env, pool, &object->copy);
+        rc = log_object_new_unkept(log_env_fit(object->env), pool,
+                                   &object->copy);
     }
     if (rc == 0) {
         rc = copy_stripes(object, wait);

@@ -10,6 +10,7 @@
 #include "common/object/partial_sync.h"
 
 #include "client/data/file_types.h"
+#include "client/data/log_env.h"
 #include "client/data/log_impl.h"
 
 /* How often a brief wait checks whether it has stalled. */
@@ -86,7 +87,9 @@ int log_object_new(const struct log_env *env,
                    _Atomic int *put_error,
                    struct log_object **ret_object)
 {
-    struct object_info info = { .k = env->policy.k, .m = env->policy.m };
+    struct object_info info = { .k = env->policy.k,
+                                .m = env->policy.m,
+                                .is_narrow = env->policy.is_narrow };
     struct object_writer *writer;
     struct log_object *object;
     int rc;
@@ -162,6 +165,9 @@ static int try_put(struct stripe *stripe)
     struct io_sample sample;
     int rc = log_outage_shared_error(env->outage, stripe->queued_ms);
 
+    if (stripe->object->is_too_wide) {
+        return -ERR_TOO_WIDE;
+    }
     if (rc != 0) {
         return rc;
     }
@@ -197,7 +203,9 @@ static void run_put(struct pool_job *job)
     int rc = try_put(stripe);
 
     (void)pthread_mutex_lock(&object->lock);
-    if (rc != 0 && object->put_error != NULL) {
+    if (rc == -ERR_TOO_WIDE) {
+        object->needs_copy = object->is_too_wide = true;
+    } else if (rc != 0 && object->put_error != NULL) {
         *object->put_error = rc;
     }
     stripe->rc = rc;
@@ -268,7 +276,7 @@ static bool is_stalled_locked(const struct log_object *object)
                                   object->stripes[i]->queued_ms);
 }
 
-int log_object_wait(struct log_object *object, enum log_wait wait)
+static int wait_for_stripes(struct log_object *object, enum log_wait wait)
 {
     int rc = 0;
 
@@ -284,11 +292,17 @@ int log_object_wait(struct log_object *object, enum log_wait wait)
         }
     }
     for (size_t i = 0; object->n_unstored > 0 && i < object->n_stripes; i++) {
-        if (object->stripes[i]->state == STRIPE_FAILED) {
+        if (object->stripes[i]->state == STRIPE_FAILED &&
+            !object->is_too_wide) {
             return object->stripes[i]->rc;
         }
     }
     return rc;
+}
+
+int log_object_wait(struct log_object *object, enum log_wait wait)
+{
+    return log_env_report(object->env, wait_for_stripes(object, wait));
 }
 
 bool log_object_was_sent(struct log_object *object)
@@ -370,8 +384,9 @@ int log_object_sync(struct log_object *object, enum log_wait wait)
 
     (void)pthread_mutex_lock(&object->sync_lock);
     if (!object->is_synced) {
-        rc = wait == LOG_WAIT_FULL ? object_writer_sync(object->writer)
-                                   : object_writer_try_sync(object->writer);
+        rc = object->is_too_wide     ? -ERR_TOO_WIDE
+             : wait == LOG_WAIT_FULL ? object_writer_sync(object->writer)
+                                     : object_writer_try_sync(object->writer);
         object->needs_copy = rc != 0;
         if (rc == 0) {
             LOCK_GUARD(&object->lock);
@@ -380,7 +395,7 @@ int log_object_sync(struct log_object *object, enum log_wait wait)
     }
     (void)pthread_mutex_unlock(&object->sync_lock);
     object_writer_free(done);
-    return rc;
+    return rc == -ERR_TOO_WIDE ? -EIO : log_env_report(object->env, rc);
 }
 
 static bool may_shed(struct log_object *object)

@@ -17,7 +17,7 @@ void log_outage_note(struct log_outage *outage, int64_t start_ms, int rc)
 {
     int64_t now_ms = clock_mono_ms();
 
-    if (rc == -ECANCELED) {
+    if (rc == -ECANCELED || rc == -ERR_TOO_WIDE) {
         return;
     }
     outage->stored_ms = rc == 0 ? now_ms : 0;

@@ -137,7 +137,7 @@ static int reserve(struct log_object *object, size_t length, bool *force)
     uint64_t end = object->size + length;
     int rc = 0;
 
-    assert(end <= object->env->object_size_max);
+    assert(end <= OBJECT_SIZE_MAX);
     for (size_t i = object->size / stripe_length;
          rc == 0 && i * stripe_length < end; i++) {
         uint64_t in_stripe = end - i * stripe_length;

@@ -26,6 +26,7 @@
 #include "client/data/write_memory.h"
 
 struct file_meta;
+struct narrow_env;
 
 #define LOG_KEPT_MAX ((uint64_t)4 << 20)
 
@@ -47,6 +48,10 @@ struct log_env {
     size_t stripe_buf_size;      /* with parity */
     uint64_t object_size_max;    /* whole stripes */
     bool is_large;               /* its blocks are enlarged for streams */
+    /* See log_env.h. Borrowed: the mount's list of narrow envs, and for one of
+     * those the env that it stands in for. */
+    struct narrow_env *_Atomic *narrow;
+    const struct log_env *wide;
 } REBUILT;
 
 /* How long stored stripes stay in memory. */
@@ -65,6 +70,9 @@ struct log_object {
     /* It can be committed only as a copy (log_copy_get()): its last sync has
      * failed, or the flush has found that the shard refuses its id. */
     _Atomic bool needs_copy TRANSIENT;
+    /* Too few nodes are up for its code. It also `needs_copy`, and its stripes
+     * are no longer sent. */
+    _Atomic bool is_too_wide TRANSIENT;
     uint32_t tag TRANSIENT;            /* for the flushing thread */
     struct log_object *copy TRANSIENT; /* counted, or NULL; for the flush */
 
@@ -126,7 +134,8 @@ void log_object_seal(struct log_object *object);
 void log_object_push(struct log_object *object, bool help);
 
 /* Wait until no stripe of the object is in flight. Returns 0 if all pushed
- * stripes are stored, otherwise the error of a failed stripe. */
+ * stripes are stored or the object `is_too_wide`, otherwise the error of a
+ * failed stripe. */
 MUST_CHECK int log_object_wait(struct log_object *object, enum log_wait wait);
 
 /* Whether the sealed object is a single short stripe that was never sent. If
@@ -139,7 +148,8 @@ bool log_object_is_short(struct log_object *object,
 bool log_object_was_sent(struct log_object *object);
 
 /* Make the object durable; repeating the call costs nothing. All its stripes
- * must be stored. Errors: those of object_writer_sync() */
+ * must be stored, unless it `is_too_wide`. Errors: those of
+ * object_writer_sync(), with -EIO for an object that is too wide */
 MUST_CHECK int log_object_sync(struct log_object *object, enum log_wait wait);
 
 /* Free the memory of the stripes that were stored before `mark` was taken
@@ -149,9 +159,10 @@ MUST_CHECK int log_object_sync(struct log_object *object, enum log_wait wait);
  * Errors: those of object_writer_sync_before() */
 MUST_CHECK int log_object_shed(struct log_object *object, uint64_t mark);
 
-/* Make a durable copy of a sealed object whose stripes have all been stored,
- * for the files of `pool` (common/object_id.h). The object owns the copy, and
- * the next call continues with it, so retries take no more space.
+/* Make a durable copy of a sealed object that has no stripe in flight, in the
+ * code of log_env_fit(), for the files of `pool` (common/object_id.h). The
+ * object owns the copy, and the next call continues with it, so retries take no
+ * more space.
  *
  * Errors: -ENODATA  Too many blocks of the object are lost to read it.
  *         Those of objio_read(), log_object_wait() and log_object_sync(). */

@@ -7,6 +7,7 @@
 #include "common/object/policy.h"
 #include "common/object/stripe.h"
 
+#include "client/data/log_env.h"
 #include "client/file/file_handover.h"
 #include "client/file/file_memory.h"
 #include "client/file/file_writeback.h"
@@ -144,15 +145,6 @@ static int64_t write_back(void *context)
 
 /* --------------------------------------------------------------------- life */
 
-static void set_policy(struct log_env *env, const struct objio_policy *policy)
-{
-    env->policy = *policy;
-    env->stripe_length = (size_t)policy->k * policy->unit;
-    env->stripe_buf_size = objio_stripe_buf_size(policy);
-    env->object_size_max =
-        OBJECT_SIZE_MAX / env->stripe_length * env->stripe_length;
-}
-
 /* Compressed stripes keep their size, which is the cost of a random read. */
 static void enlarge_blocks(const struct file_store *store,
                            struct objio_policy *policy)
@@ -182,7 +174,7 @@ static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
         enlarge_blocks(store, &how);
     }
     added->env = store->env;
-    set_policy(&added->env, &how);
+    log_env_set_policy(&added->env, &how);
     added->env.is_large = how.unit > unit;
     hash_table_insert(&store->policies, &added->link, hash_u64(policy));
     return added;
@@ -234,7 +226,8 @@ static int init_parts(struct file_store *store)
     env->objio = config->objio;
     env->meta = config->meta;
     env->outage = &store->outage;
-    set_policy(env, &config->policy);
+    env->narrow = &store->narrow_envs;
+    log_env_set_policy(env, &config->policy);
     rc = write_memory_new(write_limit, env->stripe_buf_size, &store->memory);
     env->memory = store->memory;
     if (rc == 0) {
@@ -263,6 +256,7 @@ void file_store_free(struct file_store *store)
         free(HASH_ENTRY(link, struct policy_env, link));
     }
     hash_table_close(&store->policies);
+    log_env_free_narrow(&store->env);
     io_window_free(store->env.window);
     io_window_free(store->reads);
     read_cache_free(store->cache);

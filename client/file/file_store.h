@@ -27,10 +27,11 @@
 struct file_store {
     struct file_store_config config REBUILT;
     struct log_env env REBUILT; /* of the configured policy; owns its window */
-    struct log_outage outage HINT;       /* for env */
-    struct io_window *reads HINT;        /* owned */
-    struct write_memory *memory REBUILT; /* owned */
-    struct read_cache *cache CACHED;     /* owned */
+    struct log_outage outage HINT;                  /* for env */
+    struct narrow_env *_Atomic narrow_envs REBUILT; /* owned; for env */
+    struct io_window *reads HINT;                   /* owned */
+    struct write_memory *memory REBUILT;            /* owned */
+    struct read_cache *cache CACHED;                /* owned */
     int64_t retry_ms HINT; /* when writeback next retries a stuck file */
     _Atomic bool is_failing TRANSIENT;  /* the last commit attempt failed */
     _Atomic uint64_t n_dirtied REBUILT; /* the last dirty_number */

@@ -27,6 +27,7 @@
 #include "common/object/policy.h"
 
 #include "client/api/call_step.h"
+#include "client/data/log_env.h"
 #include "client/file/file_impl.h"
 #include "client/file/file_memory.h"
 
@@ -186,22 +187,32 @@ static bool is_stream(const struct file *file)
            MAX(file->log.size, file->log.previous_size) >= STREAM_SIZE_MIN;
 }
 
-/* Start a new object if the file's policy has changed. Choose the block size if
- * a write of `length` bytes begins an object. */
+/* NULL when out of memory. */
+static const struct log_env *choose_env(struct file *file, uint32_t policy)
+{
+    const struct log_env *env = file_store_env(file->store, policy);
+
+    return env != NULL ? log_env_fit(env) : NULL;
+}
+
+/* Start a new object if the file's policy, or the code that the nodes allow,
+ * has changed. Choose the block size if a write of `length` bytes begins an
+ * object. */
 static int follow_policy(struct file *file, size_t length)
 {
     uint32_t policy = file_store_resolve(file->store, file->policy);
     const struct log_env *env = NULL;
 
     if (file->log_policy == policy &&
+        log_env_fit(file->log.env) == file->log.env &&
         !stripe_log_is_at_boundary(&file->log, length)) {
         return 0;
     }
     if (is_stream(file)) {
-        env = file_store_env(file->store, policy | ENV_LARGE_BLOCKS);
+        env = choose_env(file, policy | ENV_LARGE_BLOCKS);
     }
     if (env == NULL || !env->is_large || !stripe_log_switch(&file->log, env)) {
-        env = file_store_env(file->store, policy);
+        env = choose_env(file, policy);
         if (env == NULL || !stripe_log_switch(&file->log, env)) {
             return -ENOMEM;
         }

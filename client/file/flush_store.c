@@ -3,6 +3,7 @@
 
 #include "common/feature.h"
 
+#include "client/data/log_env.h"
 #include "client/file/flush_impl.h"
 
 /* Objects up to this size are packed, up to that many bytes together. */
@@ -14,7 +15,7 @@ static int pack_object(struct flush *flush, struct flush_object *object)
     const uint8_t *data;
     size_t length;
     uint64_t size;
-    const struct log_env *env = object->log->env;
+    const struct log_env *env = log_env_fit(object->log->env);
     int rc = 0;
 
     if (!log_object_is_short(object->log, &data, &length) ||
@@ -98,12 +99,17 @@ void flush_fail_item(struct flush_item *item, struct flush_result result)
     }
 }
 
-/* Fail all items that have data in the pack. */
+/* Fail all items that have data in the pack. If the pack would have to be
+ * stored again, each file is flushed on its own instead. */
 static void fail_packed(struct flush *flush, int rc)
 {
+    const struct flush_result result = rc == -EIO && flush->pack->needs_copy
+                                           ? flush_result_for(FLUSH_RESTART)
+                                           : flush_result_of(rc);
+
     for (size_t i = 0; i < flush->n_objects; i++) {
         if (flush->objects[i].is_packed) {
-            flush_fail_item(flush->objects[i].item, flush_result_of(rc));
+            flush_fail_item(flush->objects[i].item, result);
         }
     }
 }
@@ -174,7 +180,7 @@ static void sync_objects(struct flush *flush)
         if (rc != 0 && object->is_packed) {
             fail_packed(flush, rc); /* the files still have their bytes */
         }
-        item->result = flush_result_of(rc);
+        flush_fail_item(item, flush_result_of(rc));
     }
 }
 

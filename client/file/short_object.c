@@ -2,12 +2,17 @@
 
 #include <assert.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "client/data/log_env.h"
 #include "client/file/file_store.h"
 
 /* Short objects may hold this fraction of cache_size, which is a third of the
  * write memory. */
 #define CACHE_PART 8
+
+/* Attempts to store an object while more and more nodes fail. */
+#define CODES_MAX 4u
 
 static bool has_stripe_buffer(const struct short_object *object)
 {
@@ -77,26 +82,51 @@ int short_object_append(struct short_object *object,
     return rc;
 }
 
-int short_object_store(const struct short_object *object,
-                       uint64_t ino,
-                       struct object_info *ret_info)
+/* A narrow code has shorter stripes, and the parity of one would overwrite the
+ * data of the next. */
+static int put_in_parts(const struct short_object *object,
+                        const struct log_env *env,
+                        struct object_writer *writer)
 {
-    struct file_meta *meta = object->store->config.meta;
-    const struct log_env *env = file_store_env(object->store, object->resolved);
+    int rc = 0;
+
+    for (size_t at = 0; rc == 0 && at < object->size;
+         at += env->stripe_length) {
+        size_t length = MIN(object->size - at, env->stripe_length);
+        struct buf *buf = buf_new(env->stripe_buf_size);
+
+        if (buf == NULL) {
+            return -ENOMEM;
+        }
+        memcpy(buf->data, object->buf->data + at, length);
+        rc = object_writer_put(writer, (uint32_t)(at / env->stripe_length), buf,
+                               length);
+        buf_unref(buf);
+    }
+    return rc;
+}
+
+static int store_in(const struct short_object *object,
+                    const struct log_env *env,
+                    uint32_t pool,
+                    struct object_info *ret_info)
+{
     struct object_writer *writer;
     int rc;
 
-    assert(has_stripe_buffer(object) && env != NULL);
     *ret_info = (struct object_info){ .size = object->size,
                                       .k = env->policy.k,
-                                      .m = env->policy.m };
-    ret_info->id = log_object_new_id(env, meta->pool(meta, ino));
+                                      .m = env->policy.m,
+                                      .is_narrow = env->policy.is_narrow };
+    ret_info->id = log_object_new_id(env, pool);
     rc = object_writer_new(env->objio, &env->policy, &ret_info->id, &writer);
     if (rc != 0) {
         return rc;
     }
     ret_info->unit = object_writer_unit(writer);
-    rc = object_writer_put(writer, 0, object->buf, object->size);
+    rc = env->policy.is_narrow
+             ? put_in_parts(object, env, writer)
+             : object_writer_put(writer, 0, object->buf, object->size);
     if (rc == 0) {
         rc = object_writer_sync(writer);
     }
@@ -104,7 +134,23 @@ int short_object_store(const struct short_object *object,
     ret_info->layout =
         ret_info->missing == 0 ? object_writer_layout(writer) : 0;
     object_writer_free(writer);
-    return rc;
+    return log_env_report(env, rc);
+}
+
+int short_object_store(const struct short_object *object,
+                       uint64_t ino,
+                       struct object_info *ret_info)
+{
+    struct file_meta *meta = object->store->config.meta;
+    const struct log_env *env = file_store_env(object->store, object->resolved);
+    int rc = -ERR_TOO_WIDE;
+
+    assert(has_stripe_buffer(object) && env != NULL);
+    for (unsigned i = 0; i < CODES_MAX && rc == -ERR_TOO_WIDE; i++) {
+        rc =
+            store_in(object, log_env_fit(env), meta->pool(meta, ino), ret_info);
+    }
+    return rc == -ERR_TOO_WIDE ? -EHOSTUNREACH : rc;
 }
 
 void short_object_clear(struct short_object *object)

@@ -12,6 +12,7 @@
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
+#include "common/object/write_outage.h"
 #include "common/object/write_quorum.h"
 #include "common/thread/cpu_load.h"
 #include "common/thread/thread_pool.h"
@@ -249,6 +250,17 @@ static void record_nodes(struct client *client, const struct cluster_map *map)
     arena_close(&arena);
 }
 
+/* What writes do when nodes are full or down. */
+static void follow_write_rules(struct client *client,
+                               const struct cluster_map *map)
+{
+    write_quorum_waive(client->objio, pair_is_detached(map));
+    write_outage_allow_narrowing(client->objio,
+                                 cluster_classes_may_narrow(map));
+    __atomic_store_n(&client->spilling, cluster_classes_spilling(map),
+                     __ATOMIC_RELAXED);
+}
+
 /* The caches learn of a move before any request goes to the new shard. The
  * shards validate the map for the rest. The placement comes last, because its
  * nodes must be known by then. */
@@ -269,12 +281,10 @@ static int follow_map(void *context, struct cluster_map *newer)
     }
     if (rc == 0) {
         apply_limits(client, newer);
-        write_quorum_waive(client->objio, pair_is_detached(newer));
+        follow_write_rules(client, newer);
         record_nodes(client, newer);
         __atomic_store_n(&client->default_policy,
                          policy_pack(newer->policy.k, newer->policy.m),
-                         __ATOMIC_RELAXED);
-        __atomic_store_n(&client->spilling, cluster_classes_spilling(newer),
                          __ATOMIC_RELAXED);
         mount_keys_set_map(client->keys, newer);
         objio_set_placement(client->objio, newer->placement,
@@ -294,10 +304,9 @@ static int watch_map(struct client *client)
     int rc;
 
     apply_limits(client, client->map);
-    write_quorum_waive(client->objio, pair_is_detached(client->map));
+    follow_write_rules(client, client->map);
     record_nodes(client, client->map);
     note_draining(client, client->map);
-    client->spilling = cluster_classes_spilling(client->map);
     rc = map_watch_new(client->rpc, client->map, client->config.identity,
                        follow_map, client, &client->watch);
     if (rc == 0) {

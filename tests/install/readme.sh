@@ -31,7 +31,7 @@ cp -a docs build/ctl/gabion /mnt/gabion/
 /^diff /a\
 mkdir /mnt/uncached\
 scripts/dev-cluster mount /mnt/uncached retry=120s\
-for path in common docs build/ctl/gabion; do diff -r $path /mnt/uncached/${path##*/}; done\
+for path in common client docs build/ctl/gabion; do diff -r $path /mnt/uncached/${path##*/}; done\
 scripts/dev-cluster umount /mnt/uncached
 SED
 }

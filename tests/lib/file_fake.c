@@ -102,6 +102,11 @@ void file_fake_set_delay(struct file_fake *fake, int64_t delay_ms)
     file_nodes_set_delay(fake->nodes, delay_ms);
 }
 
+void file_fake_allow_narrowing(struct file_fake *fake)
+{
+    write_outage_allow_narrowing(fake->objio, true);
+}
+
 void file_fake_set_timeout(struct file_fake *fake, int64_t timeout_ms)
 {
     __atomic_store_n(&fake->objio->config.timeout_ms, timeout_ms,

@@ -45,6 +45,9 @@ void file_fake_set_node(struct file_fake *fake,
                         enum file_fake_mode mode);
 void file_fake_set_all(struct file_fake *fake, enum file_fake_mode mode);
 
+/* Let the mounts use narrower codes, which at first they may not. */
+void file_fake_allow_narrowing(struct file_fake *fake);
+
 /* From now on, nodes take this long to reply; at first they take no time. */
 void file_fake_set_delay(struct file_fake *fake, int64_t delay_ms);
 

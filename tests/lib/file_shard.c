@@ -137,10 +137,11 @@ static uint32_t find_object(struct file_fake *fake, const struct object_id *id)
     return 0;
 }
 
-/* There are no spares: what is not missing is at home. */
+/* Only narrow objects have spares. Otherwise what is not missing is at home. */
 static bool is_layout_right(const struct object_info *info)
 {
-    return info->layout == (info->missing == 0 ? LAYOUT : 0);
+    return info->layout == (info->missing == 0 ? LAYOUT : 0) ||
+           (info->is_narrow && info->layout == 0);
 }
 
 /* Call before a mount changes the inode. */

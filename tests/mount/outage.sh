@@ -1,12 +1,12 @@
 #!/bin/bash
-# Nodes away: writes go on with one, fail in time with too many, and everything
-# works again by itself; a killed fusefs can be unmounted.
+# Nodes away under strict_policy: writes go on with one, fail in time with too many, and
+# everything works again by itself; a killed fusefs can be unmounted.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 6 1
 
 export MOUNT_OPTIONS=timeout=5s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
-up_and_mount
+up_and_mount --set strict_policy=yes
 wait_healthy "at the start"
 head -c 5M /dev/urandom >"$work/data"
 

@@ -26,7 +26,7 @@ step() {
     echo >"$work/$1.in"
 }
 
-up_and_mount --shards 1
+up_and_mount --shards 1 --set strict_policy=yes
 mkdir "$mnt"/d{1..60}
 head -c 3M /dev/urandom >"$work/data"
 for name in read direct dirty; do

@@ -7,7 +7,7 @@
 N_SHARDS=4
 [ "$(id -u)" -eq 0 ] || exit 77 # needs a small filesystem
 
-cluster init --set-node reserve=64M
+cluster init --set strict_policy=yes --set-node reserve=64M
 other=$work/other
 mkdir "$work/disk" "$other"
 mount -t tmpfs -o size=1g,mode=755 gabion-test "$work/disk"

@@ -77,6 +77,9 @@ static char *print_cluster_conf(void)
                   "rewrite_after = %" PRId64 "\nscrub_period = %" PRId64 "\n",
                   c->dead_after_ns / SECOND, c->orphan_after_ns / SECOND,
                   c->rewrite_after_ns / SECOND, c->scrub_period_ns / SECOND);
+    if (choose_flag("setting.strict_policy", 25)) {
+        (void)fputs("strict_policy = yes\n", file);
+    }
     for (unsigned i = 0; i < c->n_nodes; i++) {
         (void)fprintf(file, "[node %u]\naddress = %s\n", c->nodes[i].id,
                       c->nodes[i].address);

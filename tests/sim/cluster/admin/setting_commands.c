@@ -92,11 +92,19 @@ static bool limit_repair(struct rng *rng)
         gabion_start("config set repair_limit %s", PICK(rng, limits)), rng);
 }
 
+static bool set_strictness(struct rng *rng)
+{
+    return administrator_change(gabion_start("config set strict_policy %s",
+                                             rng_one_in(rng, 2) ? "yes" : "no"),
+                                rng);
+}
+
 const struct action setting_commands[] = {
     { "admin.policy", 70, 100, setting_commands_set_policy },
     { "admin.default_policy", 50, 50, set_default },
     { "admin.period", 50, 50, set_period },
     { "admin.repair_limit", 30, 20, limit_repair },
+    { "admin.strict_policy", 30, 20, set_strictness },
     { 0 },
 };
 

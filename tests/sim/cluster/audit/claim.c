@@ -91,6 +91,7 @@ static void parse(const json_t *json, struct claim *claim)
 
     claim->is_healthy = has_text(json, "health", "healthy");
     claim->n_lost = number(repair, "lost");
+    claim->n_narrow = number(json_object_get(json, "narrow"), "objects");
     claim->is_settled = number(repair, "objects") == claim->n_lost &&
                         number(repair, "shards_looking") == 0 &&
                         number(repair, "unverified_nodes") == 0 &&

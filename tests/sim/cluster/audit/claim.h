@@ -31,7 +31,8 @@ struct claim {
     bool is_settled; /* no object awaits repair, and no slot moves */
     unsigned up;
     int64_t n_blocks;
-    int64_t n_lost; /* objects */
+    int64_t n_lost;   /* objects */
+    int64_t n_narrow; /* objects */
     int n_losable[N_DOMAINS];
     unsigned domains[N_DOMAINS][NODES_MAX]; /* each node's, as a set */
     unsigned n_shards;

@@ -1,0 +1,161 @@
+/* Narrower codes and prompt failures while too few nodes are up. */
+#include <poll.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "common/object/objio_impl.h"
+#include "common/object/policy.h"
+#include "tests/lib/objio_world.h"
+#include "tests/run_suite.h"
+
+static void set_modes(struct cluster *c, uint32_t n, enum fake_mode mode)
+{
+    for (uint32_t node = 1; node <= n; node++) {
+        block_fake_set_mode(c->fake, node, mode);
+    }
+}
+
+static struct objio_policy fit(struct cluster *c)
+{
+    struct objio_policy policy = small42;
+
+    write_outage_fit(c->objio, &policy);
+    return policy;
+}
+
+static void await_end_of_outage(struct cluster *c)
+{
+    int64_t until_ms = clock_mono_ms() + SOON_MS;
+
+    while (write_outage_effect(c->objio, &small42, NULL) != OUTAGE_NONE) {
+        ck_assert_int_lt(clock_mono_ms(), until_ms);
+        (void)poll(NULL, 0, 10);
+    }
+}
+
+START_TEST(a_narrow_code_keeps_the_parity_and_survives_a_failure)
+{
+    for (uint32_t k = 1; k <= EC_K_MAX; k++) {
+        for (uint32_t m = 0; m <= EC_M_MAX; m++) {
+            const struct objio_policy wide =
+                policy_to_objio(policy_pack(k, m), &small42);
+
+            for (uint32_t n = 0; n < wide.min_write; n++) {
+                struct objio_policy narrow = wide;
+
+                ck_assert(policy_narrow(&narrow, n) == (n >= 2));
+                ck_assert(narrow.is_narrow == (n >= 2));
+                ck_assert_uint_ge(narrow.m, m);
+                if (narrow.is_narrow) {
+                    ck_assert(narrow.k + narrow.m == n || narrow.k == 1);
+                    ck_assert_uint_gt(narrow.min_write, narrow.k);
+                    ck_assert_uint_le(narrow.min_write, n);
+                }
+            }
+        }
+    }
+}
+END_TEST
+
+START_TEST(a_narrow_code_keeps_a_higher_min_write)
+{
+    struct objio_policy policy = { .k = 4, .m = 2, .min_write = 6 };
+
+    ck_assert(!policy_narrow(&policy, 2));
+    ck_assert(policy_narrow(&policy, 5));
+    ck_assert(policy.k == 3 && policy.m == 2 && policy.min_write == 5);
+}
+END_TEST
+
+/* The nodes fail before the put, or between it and the sync. */
+START_TEST(an_object_is_too_wide_and_its_successor_survives_two_losses)
+{
+    struct cluster *c = new_cluster(6, &small42);
+
+    write_outage_allow_narrowing(c->objio, true);
+    begin_object(c, 10000);
+    if (_i == 1) {
+        put_all(c);
+    }
+    set_modes(c, 2, FAKE_UNSEEN);
+    ck_assert(!fit(c).is_narrow);
+    ck_assert_int_eq(_i == 1 ? object_writer_try_sync(c->writer)
+                             : put_stripe(c, 0),
+                     -ERR_TOO_WIDE);
+    c->policy = fit(c);
+    ck_assert(c->policy.is_narrow && c->policy.k == 2 && c->policy.m == 2);
+    write_object(c, 50000);
+    ck_assert_uint_eq(object_writer_missing(c->writer), 0);
+    set_modes(c, 4, FAKE_DOWN);
+    expect_readable(c);
+    set_modes(c, 4, FAKE_UP);
+    await_end_of_outage(c);
+    ck_assert(!fit(c).is_narrow);
+    free_cluster(c);
+}
+END_TEST
+
+START_TEST(full_nodes_narrow_no_code)
+{
+    struct cluster *c = new_cluster(6, &small42);
+
+    write_outage_allow_narrowing(c->objio, true);
+    begin_object(c, 10000);
+    set_modes(c, 2, FAKE_FULL);
+    ck_assert_int_eq(put_stripe(c, 0), -ENOSPC);
+    ck_assert(write_outage_effect(c->objio, &small42, NULL) == OUTAGE_NONE);
+    free_cluster(c);
+}
+END_TEST
+
+/* Narrower codes are off, or a single node is left. */
+START_TEST(only_the_first_impossible_write_waits)
+{
+    struct cluster *c = new_cluster_with(6, &small42, SHORT_MS, 0);
+    int64_t begin_ms = clock_mono_ms();
+    uint64_t n_puts;
+
+    write_outage_allow_narrowing(c->objio, _i == 1);
+    begin_object(c, 10000);
+    set_modes(c, _i == 1 ? 5 : 2, FAKE_DOWN);
+    ck_assert_int_eq(put_stripe(c, 0), -EHOSTUNREACH);
+    ck_assert_int_ge(clock_mono_ms() - begin_ms, SHORT_MS);
+    set_timeout(c, LONG_MS);
+    n_puts = block_fake_started(c->fake, BLOCK_PUT);
+    begin_object(c, 10000);
+    ck_assert_int_eq(put_stripe(c, 0), -EHOSTUNREACH);
+    ck_assert_uint_eq(block_fake_started(c->fake, BLOCK_PUT), n_puts);
+
+    set_modes(c, 5, FAKE_UP);
+    await_end_of_outage(c);
+    write_object(c, 10000);
+
+    /* The next outage is waited for again. */
+    begin_object(c, 10000);
+    set_modes(c, 5, FAKE_DOWN);
+    for (uint32_t node = 1; node <= 5; node++) {
+        block_fake_schedule(c->fake, clock_mono_ms() + SHORT_MS, node, FAKE_UP);
+    }
+    put_all(c);
+    free_cluster(c);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("write_outage");
+    TCase *tcase = tcase_create("write_outage");
+
+    tcase_set_timeout(tcase, 240);
+    tcase_add_test(tcase,
+                   a_narrow_code_keeps_the_parity_and_survives_a_failure);
+    tcase_add_test(tcase, a_narrow_code_keeps_a_higher_min_write);
+    tcase_add_loop_test(
+        tcase, an_object_is_too_wide_and_its_successor_survives_two_losses, 0,
+        2);
+    tcase_add_test(tcase, full_nodes_narrow_no_code);
+    tcase_add_loop_test(tcase, only_the_first_impossible_write_waits, 0, 2);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
