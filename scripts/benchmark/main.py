@@ -1,6 +1,7 @@
 """Measure Gabion, without and with TLS, beside GlusterFS, CephFS and libfuse's passthrough_ll.
 
 The systems take turns in each round, each time with a new, empty filesystem.
+'scripts/bench copies' runs only rsync and cp on real trees, with TLS, beside passthrough_ll.
 'scripts/bench disks' measures Gabion alone on emulated hard disks, with workloads of its own.
 'scripts/bench wide' compares 8+4 with 4+2, on twelve nodes.
 'scripts/bench latency' compares small operations with the least that FUSE and TLS cost.
@@ -17,6 +18,7 @@ from pathlib import Path
 from benchmark import latency
 from benchmark.applications import APPLICATIONS
 from benchmark.ceph import Ceph
+from benchmark.copies import COPIES
 from benchmark.disks import DISK_WORKLOADS, HardDisks
 from benchmark.options import add_common_options, positive
 from benchmark.report import Results, rounded
@@ -28,7 +30,7 @@ from benchmark.workloads import WORKLOADS, Job
 PEERS: dict[str, Callable[[str, Path], System]] = {
     "Gabion-TLS": GabionTls, "GlusterFS": Gluster, "CephFS": Ceph, "passthrough_ll": Passthrough,
     "Gabion-watch": GabionWatch, "Gabion-inotify": GabionInotify}
-PEER_WORKLOADS = WORKLOADS | APPLICATIONS
+PEER_WORKLOADS = WORKLOADS | COPIES | APPLICATIONS
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -36,18 +38,23 @@ def parse_arguments() -> argparse.Namespace:
     add = parser.add_argument
     on_disks = "disks" in sys.argv[1:2]
     is_wide = "wide" in sys.argv[1:2]
+    is_copies = "copies" in sys.argv[1:2]
     workloads = list(DISK_WORKLOADS) if on_disks else list(PEER_WORKLOADS)
     peers = [] if on_disks or is_wide else list(PEERS)
-    parser.set_defaults(on_disks=on_disks, is_wide=is_wide)
+    parser.set_defaults(on_disks=on_disks, is_wide=is_wide, is_copies=is_copies)
     add_common_options(parser, workloads, size_mib=512, seconds=10)
     add("--peers", nargs="*", choices=peers, default=peers[:-2],
         help="systems to compare with; default: all but the last two")
     add("--files", type=positive, default=1000,
         help="files or operations in a row; default: %(default)s")
+    add("--scale", type=positive, default=1,
+        help=f"a factor for the trees {', '.join(COPIES)}; default: %(default)s")
     add("--chart", type=Path, metavar="FILE.svg", help="also draw a chart")
     if is_wide:
         parser.set_defaults(only=["large"])
-    arguments = parser.parse_args(sys.argv[2 if on_disks or is_wide else 1:])
+    if is_copies:
+        parser.set_defaults(only=list(COPIES), peers=["passthrough_ll"])
+    arguments = parser.parse_args(sys.argv[2 if on_disks or is_wide or is_copies else 1:])
     if is_wide and arguments.baseline:
         parser.error("wide takes no --baseline: its baseline is 4+2")
     if "large" in arguments.only and arguments.files > arguments.size * 256:
@@ -60,7 +67,8 @@ def system_names(arguments: argparse.Namespace) -> list[str]:
     if arguments.is_wide:
         return list(WIDE_LAYOUTS)
     names = []
-    for name in "Gabion", *arguments.peers:
+    first = "Gabion-TLS" if arguments.is_copies else "Gabion"
+    for name in dict.fromkeys([first, *arguments.peers]):
         names.append(name)
         if arguments.baseline and name in ("Gabion", "Gabion-TLS"):
             names.append(name.replace("Gabion", "baseline"))
@@ -79,7 +87,8 @@ def make_system(name: str, directory: Path, arguments: argparse.Namespace) -> Sy
 
 
 def run_workloads(system: System, arguments: argparse.Namespace, results: Results) -> None:
-    job = Job(system, system.directory, arguments.files, arguments.size, arguments.seconds)
+    job = Job(system, system.directory, arguments.files, arguments.size, arguments.seconds,
+              arguments.scale)
     with system.running():
         for workload in arguments.only:
             for row in (DISK_WORKLOADS[workload](system) if isinstance(system, HardDisks)

@@ -25,10 +25,13 @@ class Results:
         self.systems = systems
         self.units: dict[str, str] = {}
         self.rates: dict[tuple[str, str], list[float]] = {}
+        self.means: dict[str, set[str]] = {}  # the rows of each
 
     def add(self, system: str, row: Row) -> None:
         self.units[row.name] = row.unit
         self.rates.setdefault((row.name, system), []).append(row.rate)
+        if row.mean:
+            self.means.setdefault(row.mean, set()).add(row.name)
 
     def median(self, name: str, system: str) -> float:
         return statistics.median(self.rates[name, system])
@@ -40,11 +43,19 @@ class Results:
         spread = f" ({rounded(min(rates))}–{rounded(max(rates))})" if len(rates) > 1 else ""
         return rounded(self.median(name, system)) + spread
 
+    def mean_row(self, mean: str) -> list[str]:
+        """How many times as fast as each system the first one is."""
+        names = self.means[mean]
+        means = [statistics.geometric_mean(self.median(name, system) for name in names)
+                 for system in self.systems]
+        return [f"{mean}: geometric mean of {len(names)} rows", f"{self.systems[0]} as a ratio",
+                *(f"{means[0] / other:.2f}" for other in means)]
+
     def table(self) -> str:
         """The median of the rounds, and their range."""
-        return markdown(self.systems, [
-            [name, unit, *(self.cell(name, system) for system in self.systems)]
-            for name, unit in self.units.items()])
+        rows = [[name, unit, *(self.cell(name, system) for system in self.systems)]
+                for name, unit in self.units.items()]
+        return markdown(self.systems, rows + [self.mean_row(mean) for mean in self.means])
 
     def write_chart(self, path: Path) -> None:
         """An SVG bar chart of the median rates. Each row is scaled to its fastest system."""

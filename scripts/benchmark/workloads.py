@@ -22,6 +22,7 @@ class Row:
     unit: str
     rate: float
     cpu_seconds: float = 0
+    mean: str = ""  # the name of the geometric mean that includes the row
 
 
 @dataclass(frozen=True)
@@ -31,6 +32,7 @@ class Job:
     n_files: int
     size_mib: int
     seconds: int
+    scale: int = 1  # of the trees that are copied
 
     @property
     def root(self) -> Path:
