@@ -4,7 +4,7 @@
 #
 #   archive_drill.sh ARCHIVE NUMBER-OF-DISKS [OLD-BUILD]
 #
-# OLD-BUILD is a build of release 0.4.0, which then creates the cluster.
+# OLD-BUILD is a build of release 0.5.0, which then creates the cluster.
 # shellcheck source=tests/install/over_usr.sh
 . "$(dirname "$0")/over_usr.sh"
 set -eu -o pipefail

@@ -15,6 +15,7 @@ endforeach
 test('readme', files('readme.sh'), args: [meson.project_build_root()], suite: 'install', priority: 30, timeout: 180)
 test('installed', files('installed.sh'), args: [meson.project_build_root()], suite: 'install', priority: 10, timeout: 120)
 test('setup', files('setup.sh'), suite: 'install', timeout: 120)
+test('release', files('release.sh'), suite: 'install', timeout: 120)
 # Its 17 nodes need two cores.
 test('hosts', files('hosts.sh'), args: [meson.project_build_root()],
   suite: 'extended', is_parallel: false, priority: 200, timeout: 1200)

@@ -12,7 +12,7 @@ set -eu -o pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$(realpath "${1:?usage: packages.sh BUILD-FOLDER [DIR]}")
 packages=$(realpath "${2:-$build/packages}")
-read -ra releases <<<"${EARLIER_PACKAGES:-0.4.0 0.3.0 0.2}"
+read -ra releases <<<"${EARLIER_PACKAGES:-0.5.0 0.4.0 0.3.0 0.2}"
 work=$(mktemp -d /var/tmp/gabion-test.XXXXXX)
 root=$work/root
 # shellcheck source=tests/install/machine.sh

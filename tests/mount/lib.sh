@@ -223,6 +223,16 @@ gabion() {
     ${launcher:-} "$build/ctl/gabion" "$@" --cluster "$(IFS=, && echo "${seeds[*]}")"
 }
 
+# shards_have_level LEVEL: at least
+shards_have_level() {
+    local db
+    for db in "$work"/cluster/node*/data/meta/shard-*.db; do
+        [ -e "$db" ] || return 1
+        [ "$(sqlite3 -readonly "$db" "SELECT value FROM meta WHERE key = 'format'")" -ge $((9 + $1)) ] ||
+            return 1
+    done
+}
+
 # node_state ID: as `gabion node list` calls it; nothing: it is unknown
 node_state() {
     gabion node list --json |

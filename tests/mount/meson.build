@@ -62,13 +62,18 @@ test('fault_checker', find_program('python3'),
   args: ['-B', '-m', 'unittest', 'faults.test_checker', 'faults.test_redundancy', 'faults.test_s3_history'],
   workdir: meson.project_source_root() / 'tests', suite: 'unit')
 
-# From the earlier releases, which are built first.
-foreach release : ['0.4.0', '0.3.0', '0.2', '0.1']
+# The stored data of every release, and a running cluster of the oldest and of the newest, which
+# are built first. scripts/soak builds the others too.
+releases = []
+foreach line : import('fs').read('../releases/list').strip().split('\n')
+  releases += line.split()[0]
+  test('stored_' + releases[-1], files('stored_release.sh'), args: [meson.project_build_root(), releases[-1]],
+    suite: 'upgrade', timeout: 600)
+endforeach
+foreach release : [releases[-1], releases[0]]
   test('from_' + release, files('upgrade.sh'), args: [meson.project_build_root(), release],
     suite: 'upgrade', priority: 100, timeout: 3600)
 endforeach
-test('upgrade_mirror', files('upgrade_mirror.sh'), args: [meson.project_build_root()],
-  suite: 'upgrade', timeout: 3600)
 test('upgrade_attributes', files('upgrade_attributes.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', timeout: 3600)
 test('upgrade_growth', files('upgrade_growth.sh'), args: [meson.project_build_root()],

@@ -5,15 +5,10 @@
 #
 # shellcheck shell=bash disable=SC2154
 
-case $1 in
-0.1) previous=92a8e1c ;;
-0.2) previous=f6ad5198 ;;
-0.3.0) previous=0b74f580 ;;
-0.4.0) previous=c4e92d1b ;;
-0.5.0) previous=71c90f1f ;;
-*) previous=$1 ;;
-esac
-newest_level=6
+# shellcheck source=tests/releases/releases.bash
+. "$top/tests/releases/releases.bash"
+previous=$(commit_of "$1")
+previous=${previous:-$1}
 
 build_previous() {
     local source=$build/previous/$previous
@@ -54,17 +49,13 @@ old_is_92a8e1c() {
 # The feature level that a cluster of $old reaches.
 old_level() {
     if [ "$old" = "$build" ]; then
-        echo $newest_level
+        echo "$newest_level"
     elif old_is_92a8e1c; then
         echo 0
     elif [[ $("$old/ctl/gabion" --version) == *0.1.0* ]]; then # as 0.2 reports
         echo 2
-    elif [[ $("$old/ctl/gabion" --version) == *0.3.0* ]]; then
-        echo 3
-    elif [[ $("$old/ctl/gabion" --version) == *0.4.0* ]]; then
-        echo 4
     else
-        echo 5
+        level_of "$("$old/ctl/gabion" --version | grep -Eom1 '[0-9]+(\.[0-9]+){2}')"
     fi
 }
 
@@ -73,16 +64,6 @@ with() {
     local programs=$1
     shift
     "$top/scripts/dev-cluster" --build "$programs" --dir "$work/cluster" --port "$port" "$@" >/dev/null
-}
-
-# shards_have_level LEVEL: at least
-shards_have_level() {
-    local db
-    for db in "$work"/cluster/node*/data/meta/shard-*.db; do
-        [ -e "$db" ] || return 1
-        [ "$(sqlite3 -readonly "$db" "SELECT value FROM meta WHERE key = 'format'")" -ge $((9 + $1)) ] ||
-            return 1
-    done
 }
 
 is_over_quota() {

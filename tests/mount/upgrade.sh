@@ -7,14 +7,16 @@
 #
 #   upgrade.sh BUILD-FOLDER [RELEASE]
 #
-# The release, by default the previous one, is built from git, unoptimized, into
+# The release, by default the newest one, is built from git, unoptimized, into
 # BUILD-FOLDER/previous.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
 short_form_cluster 6 2
 
+# shellcheck source=tests/releases/releases.bash
+. "$top/tests/releases/releases.bash"
 # shellcheck source=tests/mount/previous.bash
-. "$here/previous.bash" "${2:-0.3.0}"
+. "$here/previous.bash" "${2:-$newest_release}"
 
 # replace NODE BUILD: as installing a package does
 replace() {
@@ -144,10 +146,10 @@ else
     snapshots=(old early upgraded)
 fi
 replace 6 "$build"
-wait_until 120 shards_have_level $newest_level || fail "the shards are not migrated"
+wait_until 120 shards_have_level "$newest_level" || fail "the shards are not migrated"
 [ "$(superblock_formats)" = $((2 + newest_level)) ] ||
     fail "superblock formats after the upgrade: $(superblock_formats)"
-if [ "$old" != "$build" ]; then
+if [ "$level" -lt "$newest_level" ]; then
     cluster stop 6
     expect_error "upgrade this node" "$old/storaged/gabion-storaged" --config "$work/cluster/node6/storaged.conf"
     cluster start 6
@@ -203,7 +205,7 @@ if old_is_92a8e1c; then
 fi
 check_old_segments
 
-if [ "$(old_level)" -lt $newest_level ]; then
+if [ "$level" -lt 5 ]; then
     echo "tiers wait for the old mounts, and then exclude them"
     with "$old" mount "$work/new"
     expect_error "first upgrade 1 of the mounts" gabion policy /kept copies:3 --cold ec:2+2

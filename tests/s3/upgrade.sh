@@ -21,6 +21,6 @@ GABION_BUILD=$old python3 -B "$top/tests/s3/upgrade.py" Before || fail "the old 
 GABION_BUILD=$build python3 -B "$top/tests/s3/upgrade.py" During || fail "a new gateway on old nodes"
 build=$old cluster down
 up_and_mount
-wait_until 120 shards_have_level $newest_level || fail "the shards are not migrated"
+wait_until 120 shards_have_level "$newest_level" || fail "the shards are not migrated"
 GABION_BUILD=$build python3 -B "$top/tests/s3/upgrade.py" After || fail "after the upgrade"
 check_metadata

@@ -36,13 +36,15 @@
 #define REMOVED_MAX 4u
 #define BODY(name)  GABION__OP__BODY_##name
 
-/* Those of release 0.4.0 by feature level, for the short and the long form. */
-static const uint64_t released[][2] = {
-    { 0x1ed9ed6f42fc7840u, 0x29d3c34d79c262cau },
-    { 0xb8273fa8151a24c3u, 0x8419f2a6ce502f2du },
-    { 0x1e35435815f26723u, 0x57aa7ab3c7abe108u },
-    { 0x879a7fdaee7d3389u, 0xb28d7da9087cdb8fu },
-    { 0x91b79c8af6cd526au, 0x6710b0b7045d19d4u },
+/* Those of release 0.5.0 by feature level, for the short and the long form.
+ * scripts/release looks for the row of the level that it releases. */
+static const uint64_t released[FEATURE_LEVEL_MAX + 1][2] = {
+    [0] = { 0x1ed9ed6f42fc7840u, 0x29d3c34d79c262cau },
+    [1] = { 0xb8273fa8151a24c3u, 0x8419f2a6ce502f2du },
+    [2] = { 0x1e35435815f26723u, 0x57aa7ab3c7abe108u },
+    [3] = { 0x879a7fdaee7d3389u, 0xb28d7da9087cdb8fu },
+    [4] = { 0x91b79c8af6cd526au, 0x6710b0b7045d19d4u },
+    [5] = { 0x2a0d93083711a9aau, 0xd5dc7648ace75d37u },
 };
 
 struct replica {
@@ -678,7 +680,9 @@ START_TEST(a_released_level_behaves_as_in_its_release)
     }
     (void)printf("level %d: %#" PRIx64 "\n", _i, hash);
     (void)fflush(stdout);
-    if ((size_t)_i < sizeof released / sizeof released[0]) {
+    /* Only the newest level may be unreleased, and so lack its hashes. */
+    if (_i < (int)FEATURE_LEVEL_MAX || released[_i][0] != 0) {
+        ck_assert(released[_i][0] != 0 && released[_i][1] != 0);
         ck_assert_uint_eq(hash, released[_i][test_sized(0, 1)]);
     }
 }

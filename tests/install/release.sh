@@ -1,0 +1,50 @@
+#!/bin/bash
+# scripts/release refuses a release whose feature level the tests would not protect.
+set -eu -o pipefail
+top=$(cd "$(dirname "$0")/../.." && pwd)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+hashes=tests/unit/storaged/meta/apply/test_apply_releases.c
+
+fail() {
+    echo "FAIL: $*: $(cat "$work/said")" >&2
+    exit 1
+}
+
+commit() {
+    git add -A
+    git -c user.name=test -c user.email=test@example.org commit -qm test --allow-empty
+}
+
+# refuses TEXT
+refuses() {
+    commit
+    ! scripts/release "$work/out" >"$work/said" 2>&1 || fail "no refusal with '$1'"
+    grep -qF "$1" "$work/said" || fail "the refusal lacks '$1'"
+    [ ! -e "$work/out" ] || fail "a refused release has left files"
+}
+
+export GIT_CONFIG_GLOBAL=/dev/null
+git init -q "$work/source" 2>/dev/null
+tar -cC "$top" scripts/release tests/releases $hashes common/feature.h meson.build packaging/{debian/changelog,gabion.spec} |
+    tar -xC "$work/source"
+cd "$work/source"
+sed -i "s/^  version: .*/  version: '99.0.0',/" meson.build
+sed -i '1s/([^-]*/(99.0.0/' packaging/debian/changelog
+sed -i 's/^Version:.*/Version: 99.0.0/' packaging/gabion.spec
+echo '#define FEATURE_LEVEL_FUTURE 99u' >>common/feature.h
+refuses "no hashes for level 99"
+echo '    [99] = { 0x1u, 0x2u },' >>$hashes
+refuses "must end with '99.0.0 COMMIT 99'"
+echo "99.0.0 $(git rev-parse HEAD) 98" >>tests/releases/list
+refuses "must end with '99.0.0 COMMIT 99'"
+sed -i '$s/98$/99/' tests/releases/list
+refuses "tests/releases/99.0.0.tar.xz is missing"
+cp tests/releases/{0.5.0,99.0.0}.tar.xz
+echo >>common/feature.h
+refuses "the programs have changed since"
+git checkout -q HEAD~ common/feature.h
+commit
+scripts/release "$work/out" >"$work/said" 2>&1 || fail "a complete release is refused"
+(cd "$work/out" && sha256sum --quiet -c SHA256SUMS)
+tar -tf "$work/out/gabion-99.0.0.tar.xz" gabion-99.0.0/tests/releases/99.0.0.tar.xz >/dev/null
