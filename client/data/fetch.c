@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/array.h"
 #include "common/checksum.h"
 #include "common/sorted.h"
 
@@ -225,6 +226,21 @@ int fetch_pieces(const struct fetch_env *env,
 
 /* -------------------------------------------------------------- read-ahead */
 
+void fetch_add_chunks(const struct fetch_piece *range,
+                      struct fetch_piece **pieces,
+                      size_t *n)
+{
+    uint64_t chunk = read_cache_chunk_size(&range->object);
+    uint64_t end = range->offset + range->length;
+    struct fetch_piece piece = *range;
+
+    while (piece.offset < end && ARRAY_GROW(pieces, *n) == 0) {
+        piece.length = MIN(end - piece.offset, chunk - piece.offset % chunk);
+        (*pieces)[(*n)++] = piece;
+        piece.offset += piece.length;
+    }
+}
+
 /* One call of fetch_ahead(). */
 struct ahead {
     struct read_cache *cache; /* borrowed */
@@ -279,9 +295,11 @@ static void add_chunk(struct ahead *ahead,
         return;
     }
     if (!is_dense || ahead->n_chunks++ >= AHEAD_CHUNKS_MAX ||
-        !read_cache_prefetch_chunk(
-            ahead->cache, &range,
-            2 * range.wanted_size < size ? READ_GUESS : ahead->need)) {
+        !read_cache_prefetch_chunk(ahead->cache, &range,
+                                   2 * range.wanted_size < size &&
+                                           ahead->need != READ_TREE
+                                       ? READ_GUESS
+                                       : ahead->need)) {
         add_parts(ahead, pieces, n);
     }
 }

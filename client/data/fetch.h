@@ -33,6 +33,12 @@ MUST_CHECK int fetch_pieces(const struct fetch_env *env,
                             struct fetch_piece *pieces,
                             size_t n);
 
+/* Append the range to an array of common/array.h, as one piece for each of its
+ * chunks. Out of memory, the rest is left out. */
+void fetch_add_chunks(const struct fetch_piece *range,
+                      struct fetch_piece **pieces,
+                      size_t *n);
+
 /* Start loading what a sequential reader is going to need. A whole chunk is
  * loaded if it has a piece with `use_cache`, or if the pieces cover much of it.
  * It is a guess if they cover less than half. The other pieces are loaded as

@@ -34,6 +34,10 @@
  * must still fill the window. */
 #define AHEAD_WINDOWS 3u
 
+/* The files of a tree differ in size and in their nodes, so a reader of a tree
+ * needs more slack than one of a single file. */
+#define TREE_AHEAD_MIN ((uint64_t)16 << 20)
+
 /* The credit is at most this part of the cache. A byte earns HIT_GAIN if a
  * guess has it, and otherwise one MISS_PART-th. */
 #define CREDIT_PART 4u
@@ -227,7 +231,8 @@ void read_cache_free(struct read_cache *cache)
 
 static bool is_guess(enum read_need need)
 {
-    return need == READ_GUESS || need == READ_PASSING_GUESS;
+    return need == READ_GUESS || need == READ_PASSING_GUESS ||
+           need == READ_TREE;
 }
 
 /* Make room for `size` bytes. */
@@ -280,7 +285,7 @@ static struct read_chunk *add(struct read_cache *cache,
 static bool has_passed(const struct read_chunk *entry)
 {
     return (entry->need == READ_PASSING || entry->need == READ_PASSING_GUESS ||
-            entry->is_part) &&
+            entry->need == READ_TREE || entry->is_part) &&
            entry->wanted_size > 0 && entry->read_size >= entry->wanted_size &&
            entry->cache->ahead <= entry->cache->limit / 8 * 3;
 }
@@ -595,6 +600,12 @@ uint64_t read_cache_ahead_max(struct read_cache *cache)
     return MIN(n_chunks * READ_CHUNK_MAX, cache->limit / 4);
 }
 
+uint64_t read_cache_tree_max(struct read_cache *cache)
+{
+    return MAX(read_cache_ahead_max(cache),
+               MIN(TREE_AHEAD_MIN, cache->limit / 4));
+}
+
 /* Note that the range will be read. Returns its entry, or NULL if the limits
  * allow none. A new entry is pinned, and the caller must have it loaded. */
 static struct read_chunk *expect(struct read_cache *cache,
@@ -613,7 +624,11 @@ static struct read_chunk *expect(struct read_cache *cache,
         entry->job.run = run_ahead;
         *ret_is_new = true;
     }
-    if (entry != NULL) {
+    /* A tree's chunk also has later files, and each file's reader announces the
+     * same bytes again. */
+    if (*ret_is_new && need == READ_TREE) {
+        entry->wanted_size = entry->is_part ? range.wanted_size : entry->size;
+    } else if (entry != NULL && entry->need != READ_TREE && need != READ_TREE) {
         entry->wanted_size += range.wanted_size;
     }
     return entry;
@@ -629,6 +644,10 @@ bool read_cache_prefetch_chunk(struct read_cache *cache,
 
     chunk.wanted_size = range->wanted_size;
     LOCK_GUARD(&cache->lock);
+    entry = find(cache, range->object, range->offset, range->length);
+    if (entry != NULL && entry->is_part && entry->need == READ_TREE) {
+        return false; /* the rest of the chunk is not of this file */
+    }
     entry = expect(cache, chunk, need, &is_new);
     if (is_new) {
         io_window_submit(cache->window, &entry->job);

@@ -11,7 +11,8 @@
  *
  * A file that is larger than the cache would evict its own chunks before they
  * are read again. They are therefore *passing*: freed as soon as they have been
- * read, so that the next ones use memory which the processor has cached.
+ * read, so that the next ones use memory which the processor has cached. So do
+ * the chunks of a tree that is being copied.
  *
  * Where random writes have scattered a file, read-ahead loads only the *parts*
  * of chunks that it needs. A part is an entry like a chunk, and always passes.
@@ -92,12 +93,16 @@ uint64_t read_cache_start(const struct read_chunk *chunk);
 /* How many bytes one sequential reader should read ahead at most. */
 uint64_t read_cache_ahead_max(struct read_cache *cache);
 
+/* How many bytes of the next files a reader of a tree should read ahead. */
+uint64_t read_cache_tree_max(struct read_cache *cache);
+
 /* Why a chunk is loaded. */
 enum read_need {
     READ_GUESS,
     READ_WANTED,
     READ_PASSING,
     READ_PASSING_GUESS,
+    READ_TREE, /* a guess at later files, which passes once all of it is read */
 };
 
 /* The need of a sequential reader of a file of `size` bytes. */

@@ -83,12 +83,29 @@ void readahead_record(struct readahead *readahead,
     stream->window = stream->window == 0 ? WINDOW_MIN : stream->window;
     stream->ahead = MAX(stream->ahead, stream->next);
     /* In big steps: half a window at a time. */
-    if (stream->ahead - stream->next > stream->window / 2) {
+    if (stream->ahead - stream->next > stream->window / 2 + stream->holes) {
         return;
     }
     ret_advice->is_guess = stream->size < PROVEN_WINDOWS * stream->window;
     ret_advice->ahead_from = stream->ahead;
-    ret_advice->ahead_to = stream->next + stream->window;
+    ret_advice->ahead_to =
+        MAX(stream->next + stream->window, stream->ahead + stream->window / 2);
+    stream->holes = 0;
     stream->ahead = ret_advice->ahead_to;
     stream->window = MIN(2 * stream->window, window_max);
+}
+
+void readahead_extend(struct readahead *readahead,
+                      const struct readahead_advice *advice,
+                      uint64_t hole_size)
+{
+    for (size_t i = 0; hole_size > 0 && i < READAHEAD_STREAMS; i++) {
+        struct readahead_stream *stream = &readahead->streams[i];
+
+        if (stream->ahead == advice->ahead_to) {
+            stream->ahead += hole_size;
+            stream->holes = hole_size;
+            return;
+        }
+    }
 }

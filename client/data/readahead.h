@@ -21,6 +21,7 @@ struct readahead_stream {
     uint64_t size;   /* of all its reads */
     uint64_t ahead;  /* read ahead up to here */
     uint64_t window; /* read-ahead distance in bytes; 0: not yet sequential */
+    uint64_t holes;  /* bytes of holes in the range that was read ahead last */
     unsigned run;    /* reads that continued the stream */
 };
 
@@ -44,3 +45,20 @@ void readahead_record(struct readahead *readahead,
                       size_t length,
                       uint64_t window_max,
                       struct readahead_advice *ret_advice);
+
+/* The advised range has been extended by `hole_size`, the size of its holes. */
+void readahead_extend(struct readahead *readahead,
+                      const struct readahead_advice *advice,
+                      uint64_t hole_size);
+
+/* Where the latest stream ends, or 0. */
+static inline uint64_t readahead_last_end(const struct readahead *readahead)
+{
+    return readahead->streams[0].next;
+}
+
+/* The latest stream goes on at `offset`, after a hole. */
+static inline void readahead_seek(struct readahead *readahead, uint64_t offset)
+{
+    readahead->streams[0].next = offset;
+}

@@ -410,10 +410,14 @@ MUST_CHECK int file_store_fetch(struct file_store *store,
                                 struct fetch_piece *pieces,
                                 size_t n);
 
-/* Start reading the object's chunk at `offset`, as a guess (read_cache.h). */
-void file_store_guess(struct file_store *store,
-                      const struct object_info *object,
-                      uint64_t offset);
+/* Start reading pieces of the files that a reader of a tree is expected to read
+ * next (READ_TREE), and reorder them. */
+void file_store_expect(struct file_store *store,
+                       struct fetch_piece *pieces,
+                       size_t n);
+
+/* How many bytes of such files should be read ahead at most. */
+uint64_t file_store_expected_max(struct file_store *store);
 
 /* The next four are for a file that no other mount can access. Its changes are
  * pending like written data, and are committed with it. */

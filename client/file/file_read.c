@@ -19,8 +19,18 @@
 /* A piece of up to this size is cheaper to copy than to add to a view. */
 #define COPIED_MAX ((size_t)8 << 10)
 
+/* A hole takes this much of the read-ahead, which bounds the number of extents.
+ */
+#define HOLE_COST ((uint64_t)4 << 10)
+
+/* A view refers to `zeros` for holes of at least that size, up to so often. */
+#define ZEROS_SIZE ((size_t)64 << 10)
+#define ZEROS_MAX  16u
+
 /* Data may be moved to another object repeatedly while it is being read. */
 #define ATTEMPTS_MAX 8u
+
+static const uint8_t zeros[ZEROS_SIZE] = { 0 };
 
 /* One file_read() in progress. */
 struct read {
@@ -37,6 +47,10 @@ struct read {
     struct fetch_piece *ahead;  /* owned: what to read ahead */
     size_t n_ahead;
     enum read_need need; /* of `ahead` */
+    /* Ascending: where in the read `zeros` takes the place of the target. */
+    size_t zeros_at[ZEROS_MAX];
+    size_t n_zeros;
+    size_t n_zeros_added; /* to `result` */
 };
 
 /* Describe the source's object, for a layout that may be stale. Returns false
@@ -130,6 +144,18 @@ static int take_source(struct read *read,
     return rc;
 }
 
+/* Fill in a hole that begins `start` bytes into the read. */
+static void take_hole(struct read *read, size_t start, size_t length)
+{
+    while (read->result != NULL && length >= ZEROS_SIZE &&
+           read->n_zeros < ZEROS_MAX) {
+        read->zeros_at[read->n_zeros++] = start;
+        start += ZEROS_SIZE;
+        length -= ZEROS_SIZE;
+    }
+    memset(read->target + start, 0, length);
+}
+
 /* Copy what is in memory, collect what is not. */
 static int resolve_locked(struct read *read)
 {
@@ -148,7 +174,7 @@ static int resolve_locked(struct read *read)
         } else if (piece.data != NULL) {
             memcpy(target, piece.data, piece.length);
         } else {
-            memset(target, 0, piece.length);
+            take_hole(read, done, piece.length);
         }
         done += piece.length;
     }
@@ -160,33 +186,50 @@ static int resolve_locked(struct read *read)
 static void add_ahead(struct read *read, const struct file_piece *range)
 {
     struct fetch_piece piece = { .offset = range->source_offset,
+                                 .length = (size_t)range->length,
                                  .use_cache = range->run >= RUN_MIN };
-    uint64_t end = range->source_offset + range->length;
-    uint64_t chunk;
 
-    if (!get_info(range->source, &piece.object)) {
-        return;
-    }
-    chunk = read_cache_chunk_size(&piece.object);
-    while (piece.offset < end && ARRAY_GROW(&read->ahead, read->n_ahead) == 0) {
-        piece.length = MIN(end - piece.offset, chunk - piece.offset % chunk);
-        read->ahead[read->n_ahead++] = piece;
-        piece.offset += piece.length;
+    if (get_info(range->source, &piece.object)) {
+        fetch_add_chunks(&piece, &read->ahead, &read->n_ahead);
     }
 }
 
-/* Collect what to read ahead. If the read has needed the layout, more of it is
- * fetched for that. Returns whether the lock was released. */
+static bool is_hole(const struct file_piece *piece)
+{
+    return piece->source == NULL && piece->data == NULL && !piece->is_unknown;
+}
+
+/* Record the read. It continues the last one if only a hole is between them, as
+ * when a program copies the data that SEEK_DATA finds. */
+static void record_locked(struct read *read)
+{
+    struct file_view *view = read->view;
+    uint64_t end = readahead_last_end(&view->readahead);
+    struct file_piece gap;
+
+    if (end > 0 && end < read->offset) {
+        file_view_find(view, end, read->offset, &gap);
+        if (is_hole(&gap) && end + gap.length == read->offset) {
+            readahead_seek(&view->readahead, read->offset);
+        }
+    }
+    readahead_record(&view->readahead, read->offset, read->length,
+                     read_cache_ahead_max(view->store->cache), &read->advice);
+}
+
+/* Collect what to read ahead, which holes extend. If the read has needed the
+ * layout, more of it is fetched for that. Returns whether the lock was
+ * released. */
 static bool collect_ahead_locked(struct read *read)
 {
     struct file_view *view = read->view;
     uint64_t start;
     uint64_t end;
+    uint64_t skipped_size = 0;
     bool has_unlocked = false;
     int rc = 0;
 
-    readahead_record(&view->readahead, read->offset, read->length,
-                     read_cache_ahead_max(view->store->cache), &read->advice);
+    record_locked(read);
     read->need =
         read_cache_stream_need(view->store->cache, file_view_size(view));
     if (read->advice.is_guess) {
@@ -197,8 +240,15 @@ static bool collect_ahead_locked(struct read *read)
     end = MIN(read->advice.ahead_to, file_view_size(view));
     while (rc == 0 && start < end) {
         struct file_piece piece;
+        uint64_t hole_size;
 
         file_view_find(view, start, end, &piece);
+        if (is_hole(&piece)) { /* it may go on after `end` */
+            file_view_find(view, start, MAX(file_view_size(view), end), &piece);
+            hole_size = piece.length - MIN(piece.length, HOLE_COST);
+            skipped_size += hole_size;
+            end = MIN(end + hole_size, file_view_size(view));
+        }
         if (piece.is_unknown && (has_unlocked || !file_view_has_layout(view))) {
             break;
         }
@@ -212,6 +262,7 @@ static bool collect_ahead_locked(struct read *read)
         }
         start += piece.length;
     }
+    readahead_extend(&view->readahead, &read->advice, skipped_size);
     return has_unlocked;
 }
 
@@ -310,26 +361,43 @@ int file_store_fetch(struct file_store *store,
     }
 }
 
-void file_store_guess(struct file_store *store,
-                      const struct object_info *object,
-                      uint64_t offset)
+void file_store_expect(struct file_store *store,
+                       struct fetch_piece *pieces,
+                       size_t n)
 {
-    if (offset < object->size) {
-        read_cache_prefetch(store->cache, object, offset, READ_GUESS);
+    fetch_ahead(store->cache, pieces, n, READ_TREE);
+}
+
+uint64_t file_store_expected_max(struct file_store *store)
+{
+    return read_cache_tree_max(store->cache);
+}
+
+static void add_to_view(struct read_view *view,
+                        const uint8_t *data,
+                        size_t length)
+{
+    if (length > 0) {
+        assert(view->n_iov < READ_VIEW_IOV_MAX);
+        view->iov[view->n_iov++] =
+            (struct iovec){ (void *)(uintptr_t)data, length };
+        view->length += length;
     }
 }
 
-/* Extend the view to `length` bytes with those in the read's target. */
-static void extend_view(const struct read *read, size_t length)
+/* Extend the view to `length` bytes, with zeros and the read's target. */
+static void extend_view(struct read *read, size_t length)
 {
     struct read_view *view = read->result;
 
-    if (length > view->length) {
-        assert(view->n_iov < sizeof view->iov / sizeof *view->iov);
-        view->iov[view->n_iov++] = (struct iovec){ read->target + view->length,
-                                                   length - view->length };
-        view->length = length;
+    while (read->n_zeros_added < read->n_zeros &&
+           read->zeros_at[read->n_zeros_added] < length) {
+        add_to_view(view, read->target + view->length,
+                    read->zeros_at[read->n_zeros_added++] - view->length);
+        add_to_view(view, zeros, ZEROS_SIZE);
     }
+    assert(view->length <= length);
+    add_to_view(view, read->target + view->length, length - view->length);
 }
 
 void read_view_close(struct read_view *view)
@@ -340,14 +408,18 @@ void read_view_close(struct read_view *view)
     view->n_iov = view->length = view->n_chunks = 0;
 }
 
-/* The target may need an entry before the slices, and one after them. */
-static bool can_lend(const struct read_view *view,
+/* The target may need an entry before the slices, one after them, and one
+ * before each use of `zeros`. */
+static bool can_lend(const struct read *read,
                      const struct read_chunk *chunk,
                      size_t length)
 {
+    const struct read_view *view = read->result;
+    size_t n_other = 2 + 2 * (read->n_zeros - read->n_zeros_added);
+
     return view != NULL && length > COPIED_MAX &&
            view->n_chunks < READ_VIEW_CHUNKS_MAX &&
-           view->n_iov + read_cache_bytes(chunk)->n_iov + 2 <=
+           view->n_iov + read_cache_bytes(chunk)->n_iov + n_other <=
                READ_VIEW_IOV_MAX;
 }
 
@@ -382,7 +454,7 @@ static bool take_cached(struct read *read, struct fetch_piece *piece)
         return false;
     }
     skip = piece->offset - read_cache_start(chunk);
-    if (can_lend(view, chunk, piece->length)) {
+    if (can_lend(read, chunk, piece->length)) {
         extend_view(read, (size_t)(piece->target - read->target));
         view->n_iov += slices_select(read_cache_bytes(chunk), skip,
                                      piece->length, &view->iov[view->n_iov]);
@@ -445,7 +517,7 @@ static int run_read(struct read *read, size_t length)
         if (rc == 0) {
             rc = fetch(read);
         }
-        read->n_pieces = 0;
+        read->n_pieces = read->n_zeros = read->n_zeros_added = 0;
         if (rc != -EIO) {
             break;
         }

@@ -350,6 +350,12 @@ static size_t list_near(void *names,
     return name_cache_near(names, ino, NAME_NEAR_DATA, max, ret_inos);
 }
 
+/* layout_cache_config.note_read */
+static bool note_read(void *names, uint64_t ino)
+{
+    return name_cache_note_read(names, ino);
+}
+
 /* file_store_config.dirtied */
 static void dirtied(void *announcer)
 {
@@ -389,6 +395,7 @@ static int open_files(struct client *client)
             .meta = client->meta,
             .size_max = (size_t)client->config.cache_size / LAYOUTS_PART,
             .near = list_near,
+            .note_read = note_read,
             .files = client->files,
         };
 

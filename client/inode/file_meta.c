@@ -9,7 +9,7 @@
 #include "common/crypto/inline_cipher.h"
 
 #include "client/api/snapshot_id.h"
-#include "client/data/read_cache.h"
+#include "client/data/fetch.h"
 #include "client/inode/inode_pages.h"
 #include "client/meta/borrow.h"
 
@@ -87,22 +87,26 @@ static int add_extent(struct key_ring *keys,
     return rc;
 }
 
-/* Of a large file only the start. An extent may continue in the next chunk. */
-void file_meta_prefetch(struct file_store *files,
-                        const Gabion__GetLayoutReply *layout)
+void file_meta_collect(const Gabion__GetLayoutReply *layout,
+                       uint64_t start,
+                       uint64_t end,
+                       struct file_meta_ahead *ahead)
 {
     for (size_t i = 0; i < layout->n_extent; i++) {
         const Gabion__Extent *extent = layout->extent[i];
+        uint64_t from = MAX(start, extent->offset);
+        uint64_t to = MIN(end, extent->offset + extent->length);
 
-        if (extent->object != 0 && extent->offset < READ_CHUNK_MAX) {
-            struct object_info object =
-                object_info_decode(layout->object[extent->object - 1]);
+        if (extent->object != 0 && from < to) {
+            struct fetch_piece range = {
+                .object =
+                    object_info_decode(layout->object[extent->object - 1]),
+                .offset = extent->object_offset + (from - extent->offset),
+                .length = (size_t)(to - from),
+            };
 
-            object.may_be_deleted = true;
-            file_store_guess(files, &object, extent->object_offset);
-            file_store_guess(files, &object,
-                             extent->object_offset +
-                                 MIN(extent->length, READ_CHUNK_MAX) - 1);
+            range.object.may_be_deleted = true;
+            fetch_add_chunks(&range, &ahead->pieces, &ahead->n);
         }
     }
 }

@@ -31,9 +31,18 @@ struct file_meta_rpc {
 /* The value of `base`. */
 extern const struct file_meta file_meta_rpc_calls;
 
-/* Start reading the data of a file that is about to be read. */
-void file_meta_prefetch(struct file_store *files,
-                        const Gabion__GetLayoutReply *layout);
+/* The ranges of objects to read ahead. Zero-initialise. */
+struct file_meta_ahead {
+    struct fetch_piece *pieces; /* owned */
+    size_t n;
+} TRANSIENT;
+
+/* Add those of the bytes `start` to `end` - 1 of a validated layout, as far as
+ * memory allows. */
+void file_meta_collect(const Gabion__GetLayoutReply *layout,
+                       uint64_t start,
+                       uint64_t end,
+                       struct file_meta_ahead *ahead);
 
 /* Convert a validated reply to a layout, decrypting its inline data. Takes over
  * the reply, even after an error. Errors: -ENOKEY, -ENOMEM */

@@ -40,15 +40,15 @@
 #define CANDIDATES_MAX 512u
 #define BATCHES_MAX    (CANDIDATES_MAX / LAYOUTS_ALSO_MAX)
 
-/* A use within one reply's length of the previous one raises the *streak*, and
- * anything else halves it. From STREAK_MIN on, the order counts as predicted.
- */
-#define STREAK_MIN 6u
-#define STREAK_MAX 32u
+/* A read of the next file of the plan raises the *streak* by STREAK_NEXT, and
+ * one within a reply's length by one. Any other halves it. From STREAK_MIN on,
+ * the order counts as predicted. */
+#define STREAK_NEXT 3u
+#define STREAK_MIN  6u
+#define STREAK_MAX  32u
 
-/* How far the data is then read ahead: in files, and in their bytes. */
-#define EXPECTED_MAX      320u
-#define EXPECTED_SIZE_MAX ((uint64_t)32 << 20)
+/* The data of at most this many files is then read ahead. */
+#define EXPECTED_MAX 320u
 
 /* The read of a renamed file pays for the prefetching at this many renames. */
 #define RENAMES_PER_READ 16u
@@ -59,8 +59,14 @@ struct entry {
     Gabion__GetLayoutReply *layout; /* owned; NULL: it has not arrived yet */
     size_t size;                    /* of `layout` */
     int64_t due_ms;                 /* readers wait for it until then */
-    uint64_t serial;                /* in the order of the requests */
-    bool is_expected; /* has been passed to file_meta_prefetch() */
+    uint64_t expected_end;          /* its data is read ahead up to here */
+} CACHED;
+
+/* The files that may be read next, in that order. */
+struct candidates {
+    size_t n;
+    size_t next; /* the first one that has not been used */
+    uint64_t inos[CANDIDATES_MAX];
 } CACHED;
 
 struct layout_cache {
@@ -76,10 +82,13 @@ struct layout_cache {
     uint64_t
         renamed[TAKEN_MAX]; /* by hash: files that this client has renamed */
     unsigned n_paid_renames;
-    uint64_t n_requested;
-    uint64_t last_serial; /* of the last layout that was used */
+    bool has_requested;
+    struct candidates plan; /* the latest ones; `next` follows the reader */
     unsigned streak;
     unsigned n_until_batches; /* uses before the next background requests */
+    /* More data is read ahead once so many files or bytes have been used. */
+    size_t n_until_data;
+    uint64_t size_until_data;
 } CACHED;
 
 /* One request, with the layouts that it prefetches. */
@@ -156,7 +165,7 @@ static bool revalidate(const struct layout_cache *ahead,
 }
 
 /* Returns whether the file has been renamed since it was last read. */
-static bool note_read(struct layout_cache *ahead, uint64_t ino)
+static bool take_renamed(struct layout_cache *ahead, uint64_t ino)
 {
     LOCK_GUARD(&ahead->lock);
     uint64_t *slot = &ahead->renamed[hash_u64(ino) % TAKEN_MAX];
@@ -169,28 +178,63 @@ static bool note_read(struct layout_cache *ahead, uint64_t ino)
     return true;
 }
 
-/* Record the use of an unused entry, and read ahead if it was predicted. */
-static void follow_locked(struct layout_cache *ahead, struct entry *entry)
+/* Record the use of a prefetched layout. */
+static void follow_locked(struct layout_cache *ahead, uint64_t ino)
 {
-    bool is_near = entry->serial + LAYOUTS_ALSO_MAX >= ahead->last_serial &&
-                   entry->serial <= ahead->last_serial + LAYOUTS_ALSO_MAX;
-    uint64_t size = 0;
+    struct candidates *plan = &ahead->plan;
+    size_t end = MIN(plan->next + LAYOUTS_ALSO_MAX, plan->n);
+    size_t i = plan->next - MIN(plan->next, LAYOUTS_ALSO_MAX);
 
-    ahead->streak =
-        is_near ? MIN(ahead->streak + 1, STREAK_MAX) : ahead->streak / 2;
-    ahead->last_serial = entry->serial;
+    while (i < end && plan->inos[i] != ino) {
+        i++;
+    }
+    if (i < end) {
+        ahead->streak += i == plan->next ? STREAK_NEXT : 1;
+        ahead->streak = MIN(ahead->streak, STREAK_MAX);
+        plan->next = i + 1;
+    } else {
+        ahead->streak /= 2;
+    }
     ahead->n_until_batches -= ahead->n_until_batches > 0;
     ahead->credit = MIN(ahead->credit + CREDIT_USED, CREDIT_MAX);
-    for (size_t i = 0; ahead->streak >= STREAK_MIN && entry != NULL &&
-                       i < EXPECTED_MAX && size < EXPECTED_SIZE_MAX;
-         i++) {
-        if (entry->layout != NULL && !entry->is_expected) {
-            entry->is_expected = true;
-            file_meta_prefetch(ahead->config.files, entry->layout);
-        }
-        size += entry->layout != NULL ? entry->layout->attr->size : 0;
-        entry = TAILQ_NEXT(entry, by_age);
+}
+
+/* Read the data of the files after `used` ahead. That happens half a window at
+ * a time, so that files which share a chunk are seen together. */
+static void expect_data(struct layout_cache *ahead,
+                        const Gabion__GetLayoutReply *used)
+{
+    uint64_t window = file_store_expected_max(ahead->config.files);
+    const struct candidates *plan = &ahead->plan;
+    struct file_meta_ahead data = { .n = 0 };
+    uint64_t size = MIN(used->attr->size, window);
+    size_t n = 0;
+
+    LOCK_GUARD(&ahead->lock);
+    ahead->n_until_data -= ahead->n_until_data > 0;
+    ahead->size_until_data -= MIN(ahead->size_until_data, size);
+    if (ahead->streak < STREAK_MIN ||
+        (ahead->n_until_data > 0 && ahead->size_until_data > 0)) {
+        return;
     }
+    for (; plan->next + n < plan->n && n < EXPECTED_MAX && size < window; n++) {
+        struct entry *entry = find_locked(ahead, plan->inos[plan->next + n]);
+
+        if (entry != NULL && entry->layout == NULL) {
+            break;
+        }
+        if (entry != NULL) {
+            uint64_t end = MIN(entry->layout->attr->size, window - size);
+
+            file_meta_collect(entry->layout, entry->expected_end, end, &data);
+            entry->expected_end = MAX(entry->expected_end, end);
+            size += end;
+        }
+    }
+    ahead->n_until_data = n / 2;
+    ahead->size_until_data = window / 2;
+    file_store_expect(ahead->config.files, data.pieces, data.n);
+    free(data.pieces);
 }
 
 static Gabion__GetLayoutReply *take_unused(struct layout_cache *ahead,
@@ -204,10 +248,11 @@ static Gabion__GetLayoutReply *take_unused(struct layout_cache *ahead,
     }
     entry = find_locked(ahead, ino);
     if (entry != NULL && entry->layout != NULL) {
-        follow_locked(ahead, entry);
+        follow_locked(ahead, ino);
     } else {
         ahead->streak /= 2;
         ahead->n_until_batches = 0;
+        ahead->n_until_data = 0;
     }
     if (ahead->taken[hash_u64(ino) % TAKEN_MAX] == ino) {
         memset(ahead->taken, 0, sizeof ahead->taken); /* another pass begins */
@@ -220,7 +265,7 @@ static Gabion__GetLayoutReply *take_unused(struct layout_cache *ahead,
 static Gabion__GetLayoutReply *take(struct layout_cache *ahead, uint64_t ino)
 {
     Gabion__GetLayoutReply *layout = take_unused(ahead, ino);
-    bool was_renamed = note_read(ahead, ino);
+    bool was_renamed = take_renamed(ahead, ino);
 
     if (layout == NULL || revalidate(ahead, layout->attr, was_renamed)) {
         return layout;
@@ -231,16 +276,10 @@ static Gabion__GetLayoutReply *take(struct layout_cache *ahead, uint64_t ino)
     return NULL;
 }
 
-/* The files that may be read next. */
-struct candidates {
-    size_t n;
-    size_t next;
-    uint64_t inos[CANDIDATES_MAX];
-};
-
-/* Files that have been opened before are left out, unless they are leased: a
- * write needs the layout of a small file whatever the kernel has cached. */
-static void list_candidates(const struct layout_cache *ahead,
+/* They also become the plan. Files that have been opened before are left out,
+ * unless they are leased: a write needs the layout of a small file whatever the
+ * kernel has cached. */
+static void list_candidates(struct layout_cache *ahead,
                             uint64_t ino,
                             struct candidates *ret_near)
 {
@@ -258,6 +297,8 @@ static void list_candidates(const struct layout_cache *ahead,
             ret_near->inos[ret_near->n++] = ret_near->inos[i];
         }
     }
+    LOCK_GUARD(&ahead->lock);
+    ahead->plan = *ret_near;
 }
 
 /* Fill a batch from the next candidates. At least one layout is always
@@ -267,7 +308,7 @@ static void choose(struct layout_cache *ahead,
                    struct batch *batch)
 {
     LOCK_GUARD(&ahead->lock);
-    if (ahead->n_requested == 0) {
+    if (!ahead->has_requested) {
         ahead->credit =
             LAYOUTS_ALSO_MAX +
             CREDIT_REQUEST * meta_client_round_trip_ms(ahead->config.meta);
@@ -284,7 +325,7 @@ static void choose(struct layout_cache *ahead,
         struct entry *entry = is_new ? calloc(1, sizeof *entry) : NULL;
 
         if (entry != NULL) {
-            entry->serial = ++ahead->n_requested;
+            ahead->has_requested = true;
             entry->size = REQUESTED_SIZE;
             entry->due_ms = clock_mono_ms() + AWAIT_MS;
             hash_table_insert(&ahead->by_ino, &entry->link, hash_u64(ino));
@@ -363,14 +404,28 @@ static bool claim_batch(struct layout_cache *ahead, bool is_next)
     return is_due;
 }
 
+/* Whether the reader needs a new plan, after a change of its order or not. */
+static bool must_plan(struct layout_cache *ahead, bool is_reordered)
+{
+    LOCK_GUARD(&ahead->lock);
+    if (is_reordered) {
+        ahead->n_until_data = 0;
+    }
+    return is_reordered || (ahead->streak >= STREAK_MIN && ahead->plan.n > 0 &&
+                            ahead->plan.next == ahead->plan.n);
+}
+
 /* A request recalls the lease of its own file and flushes its changes, so that
  * is the file which is being read. */
-static void start_batches(struct layout_cache *ahead, uint64_t ino)
+static void start_batches(struct layout_cache *ahead,
+                          uint64_t ino,
+                          bool is_reordered)
 {
+    bool is_due = must_plan(ahead, is_reordered);
     struct candidates near;
     struct batch *batch;
 
-    if (!claim_batch(ahead, false) ||
+    if ((!claim_batch(ahead, false) && !is_due) ||
         inode_info_of(ahead->config.inodes, ino).has_file_lease) {
         return;
     }
@@ -396,27 +451,33 @@ int layout_cache_get(struct layout_cache *ahead,
                            .request =
                                GET_LAYOUT_REQUEST(.ino = ino, .offset = offset,
                                                   .limit = limit) };
+    Gabion__GetLayoutReply *reply = NULL;
     struct candidates near;
-    inode_stamp stamp;
-    int rc;
 
     if (offset == 0) {
-        *ret_reply = take(ahead, ino);
-        if (*ret_reply == NULL) {
+        bool is_reordered = ahead->config.note_read(ahead->config.names, ino);
+
+        reply = take(ahead, ino);
+        if (reply == NULL) {
             list_candidates(ahead, ino, &near);
             choose(ahead, &near, &batch);
         }
-        start_batches(ahead, ino);
-        if (*ret_reply != NULL) {
-            return 0;
+        start_batches(ahead, ino, is_reordered);
+    }
+    if (reply == NULL) {
+        inode_stamp stamp = inode_table_now(ahead->config.inodes);
+        int rc = fetch(&batch, &reply);
+
+        if (rc != 0) {
+            return rc;
         }
+        inode_table_cache_attr(ahead->config.inodes, stamp, reply->attr);
     }
-    stamp = inode_table_now(ahead->config.inodes);
-    rc = fetch(&batch, ret_reply);
-    if (rc == 0) {
-        inode_table_cache_attr(ahead->config.inodes, stamp, (*ret_reply)->attr);
+    if (offset == 0) {
+        expect_data(ahead, reply);
     }
-    return rc;
+    *ret_reply = reply;
+    return 0;
 }
 
 /* Returns whether to fetch the file's layout. */

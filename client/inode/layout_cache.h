@@ -21,6 +21,9 @@ struct layout_cache_config {
     size_t size_max;          /* bytes of layouts, approximately */
     /* List up to `max` files that may be read after `ino`, and count them. */
     size_t (*near)(void *names, uint64_t ino, size_t max, uint64_t *ret_inos);
+    /* A program begins to read the file. Returns whether near() would now use
+     * another order. */
+    bool (*note_read)(void *names, uint64_t ino);
     void *names;
 };
 

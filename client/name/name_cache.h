@@ -95,6 +95,10 @@ size_t name_cache_near(struct name_cache *cache,
                        size_t max,
                        uint64_t *ret_inos);
 
+/* A program begins to read the file. NAME_NEAR_DATA lists files in the order
+ * that such calls have had. Returns whether that order has changed. */
+bool name_cache_note_read(struct name_cache *cache, uint64_t ino);
+
 /* -------------------------------------------------------- exclusive leases */
 
 /* The directory has been leased, with `n_names`. Its copy is kept if it is

@@ -118,6 +118,14 @@ struct name_run {
     bool is_fetching;
 };
 
+/* The orders in which programs read the entries of a directory. */
+enum name_order {
+    NAME_BY_COOKIE, /* as listed: tar, find */
+    NAME_BY_NAME,   /* with the subdirectories last: rsync */
+    NAME_BY_INODE,  /* cp */
+    NAME_ORDERS
+};
+
 struct name_cache {
     struct name_cache_config config;
     pthread_mutex_t lock;   /* guards all below */
@@ -129,6 +137,10 @@ struct name_cache {
     _Atomic size_t n_pinned;
     _Atomic size_t n_leased; /* directories */
     struct name_run runs[NAME_RUNS];
+    /* The steps in a row from one file or subtree to the next that have been in
+     * each order, and the order that is expected. */
+    size_t n_ordered[NAME_ORDERS];
+    enum name_order order;
     size_t n_runs;      /* ever added */
     unsigned n_useless; /* first pages that were prefetched in vain */
     size_t budget;      /* entries of subtrees that may be prefetched */

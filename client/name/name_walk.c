@@ -2,7 +2,9 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
+#include "common/sorted.h"
 
 #include "client/name/name_impl.h"
 
@@ -26,6 +28,24 @@
 /* The limits of one search. */
 #define STEPS_MAX 4096u
 #define DEPTH_MAX 32u
+
+/* A sorted order is expected after this many steps in it. */
+#define ORDERED_MIN 3u
+
+/* Each step in an order pays for sorting directories of this many entries. */
+#define SORTED_PER_STEP 1024u
+
+typedef const struct name_entry *entry_ref;
+
+DEFINE_ORDER(by_cookie, entry_ref, e, (*e)->cookie);
+DEFINE_ORDER(by_name, entry_ref, e, S_ISDIR((*e)->target.type), (*e)->name);
+DEFINE_ORDER(by_inode, entry_ref, e, ino_to_st_ino((*e)->target.ino));
+
+static sorted_order *const orders[NAME_ORDERS] = {
+    [NAME_BY_COOKIE] = by_cookie,
+    [NAME_BY_NAME] = by_name,
+    [NAME_BY_INODE] = by_inode,
+};
 
 struct search {
     struct name_cache *cache; /* borrowed */
@@ -129,6 +149,73 @@ static const struct name_entry *first_below(const struct search *search,
     return dir != NULL ? TAILQ_FIRST(&dir->listed) : NULL;
 }
 
+/* Whether to visit the directory with visit_sorted(). */
+static bool is_sorted(const struct search *search, const struct name_dir *dir)
+{
+    const struct name_cache *cache = search->cache;
+
+    return search->kind == NAME_NEAR_DATA && cache->order != NAME_BY_COOKIE &&
+           dir->n_listed <= SORTED_PER_STEP * cache->n_ordered[cache->order];
+}
+
+/* Select the first entries that follow `start`, which may be NULL. `entries`
+ * has room for twice `max`. Returns their number, at most `max`. */
+static size_t select_sorted(const struct name_dir *dir,
+                            entry_ref start,
+                            sorted_order *order,
+                            size_t max,
+                            entry_ref *entries)
+{
+    entry_ref last = NULL;
+    entry_ref entry;
+    size_t n = 0;
+
+    TAILQ_FOREACH (entry, &dir->listed, by_cookie) {
+        if ((start == NULL || order(&entry, &start) > 0) &&
+            (last == NULL || order(&entry, &last) < 0)) {
+            entries[n++] = entry;
+        }
+        if (n == 2 * max) {
+            sorted_sort(entries, n, sizeof(entry_ref), order);
+            n = max;
+            last = entries[n - 1];
+        }
+    }
+    sorted_sort(entries, n, sizeof(entry_ref), order);
+    return MIN(n, max);
+}
+
+/* Visit the entries after `start` and all below them, depth first, in the
+ * expected order. Returns whether the search continues.
+ * NOLINTNEXTLINE(misc-no-recursion): up to DEPTH_MAX */
+static bool visit_sorted(struct search *search,
+                         const struct name_dir *dir,
+                         entry_ref start,
+                         unsigned depth)
+{
+    const struct name_cache *cache = search->cache;
+    size_t max = MIN(dir->n_listed + 1, search->max);
+    entry_ref *entries =
+        is_sorted(search, dir) ? malloc(2 * max * sizeof(entry_ref)) : NULL;
+    size_t n = entries != NULL ? select_sorted(dir, start, orders[cache->order],
+                                               max, entries)
+                               : 0;
+    bool goes_on = entries != NULL;
+
+    for (size_t i = 0; goes_on && i < n; i++) {
+        const struct name_dir *below =
+            S_ISDIR(entries[i]->target.type) && depth < DEPTH_MAX
+                ? name_dir_find(cache, entries[i]->target.ino)
+                : NULL;
+
+        goes_on =
+            visit(search, entries[i]) &&
+            (below == NULL || visit_sorted(search, below, NULL, depth + 1));
+    }
+    free(entries);
+    return goes_on && n < max;
+}
+
 /* Visit everything below a directory, depth first. */
 static void descend(struct search *search, struct name_target top)
 {
@@ -177,10 +264,30 @@ static bool is_in_use(const struct name_cache *cache,
            inode_info_of(cache->config.inodes, dir->ino).n_open > 0;
 }
 
+/* A reader has gone from one entry to the other, which may be in different
+ * directories by now. The order with the most steps in a row is expected. */
+static void note_step(struct name_cache *cache, entry_ref from, entry_ref to)
+{
+    size_t *n_ordered = cache->n_ordered;
+
+    if (from == NULL || from->dir != to->dir) {
+        return;
+    }
+    cache->order = NAME_BY_COOKIE;
+    for (enum name_order order = 0; order < NAME_ORDERS; order++) {
+        n_ordered[order] =
+            orders[order](&from, &to) <= 0 ? n_ordered[order] + 1 : 0;
+        if (n_ordered[order] >= ORDERED_MIN &&
+            n_ordered[order] > n_ordered[cache->order]) {
+            cache->order = order;
+        }
+    }
+}
+
 /* The number of levels above a file that its reader walks: up to the highest
  * directory that was listed, or in which it has gone from one child to another.
  */
-static unsigned count_walked(const struct name_cache *cache, uint64_t ino)
+static unsigned count_walked(struct name_cache *cache, uint64_t ino)
 {
     const struct name_entry *entry = find_start(cache, ino);
     int64_t now_ms = clock_mono_ms();
@@ -188,9 +295,13 @@ static unsigned count_walked(const struct name_cache *cache, uint64_t ino)
 
     for (unsigned i = 1; i <= DEPTH_MAX && entry != NULL; i++) {
         struct name_usage *usage = &entry->dir->usage;
+        bool is_step =
+            usage->last_read != 0 && usage->last_read != entry->target.ino;
 
-        if (now_ms < usage->walked_until_ms ||
-            (usage->last_read != 0 && usage->last_read != entry->target.ino)) {
+        if (is_step) {
+            note_step(cache, find_start(cache, usage->last_read), entry);
+        }
+        if (is_step || now_ms < usage->walked_until_ms) {
             usage->walked_until_ms = now_ms + NAME_WALK_MS;
             n = i;
         }
@@ -198,6 +309,15 @@ static unsigned count_walked(const struct name_cache *cache, uint64_t ino)
         entry = find_start(cache, entry->dir->ino);
     }
     return n;
+}
+
+bool name_cache_note_read(struct name_cache *cache, uint64_t ino)
+{
+    NAME_CACHE_GUARD(cache);
+    enum name_order before = cache->order;
+
+    (void)count_walked(cache, ino);
+    return cache->order != before;
 }
 
 /* Visit the siblings of the inode, and for a tree those of its ancestors. The
@@ -221,6 +341,12 @@ static void search_around(struct search *search, uint64_t ino)
             return;
         }
         n_left = start->dir->n_listed + start->dir->n_unlisted;
+        if (is_sorted(search, start->dir)) {
+            n_left = 0;
+            if (!visit_sorted(search, start->dir, start, 0)) {
+                return;
+            }
+        }
         while (n_left-- > 1 && (entry = name_walk_next(entry)) != start) {
             if (!visit(search, entry)) {
                 return;

@@ -1,4 +1,5 @@
 sim_sources += files(
+  'copies_out.c',
   'files.c',
   'job.c',
   'large_directory.c',

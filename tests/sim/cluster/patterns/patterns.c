@@ -14,7 +14,8 @@
 #define MOUNT_NS (60 * SECOND)
 
 static const struct pattern *const tables[] = {
-    file_patterns, large_directory_patterns, lock_patterns, tree_patterns, NULL,
+    file_patterns, large_directory_patterns, lock_patterns,
+    tree_patterns, copy_out_patterns,        NULL,
 };
 
 static const char *const situations[N_SITUATIONS] = {

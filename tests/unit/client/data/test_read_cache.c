@@ -121,6 +121,42 @@ START_TEST(other_readers_evict_only_abandoned_read_ahead)
 }
 END_TEST
 
+static void read_range(uint64_t offset, size_t length)
+{
+    struct read_chunk *chunk;
+
+    ck_assert_int_eq(read_cache_pin(cache, &object, offset, length, &chunk), 0);
+    read_cache_unpin(chunk);
+}
+
+/* The tree's reader expects only the first file so far. */
+START_TEST(the_chunk_of_a_tree_passes_once_all_its_files_are_read)
+{
+    const struct read_range first = { &object, 0, FILE_SIZE, FILE_SIZE };
+
+    ck_assert(read_cache_prefetch_chunk(cache, &first, READ_TREE));
+    submitted->run(submitted);
+    ck_assert(read_cache_prefetch_chunk(cache, &first, READ_GUESS));
+    read_range(0, FILE_SIZE);
+    ck_assert(read_cache_find(cache, &object, 0, 1) == READ_PRESENT);
+    read_range(FILE_SIZE, object.size - FILE_SIZE);
+    ck_assert(read_cache_find(cache, &object, 0, 1) == READ_ABSENT);
+}
+END_TEST
+
+START_TEST(a_tree_is_read_ahead_only_on_credit)
+{
+    struct object_info next = object;
+    const struct read_range range = { &next, 0, object.size, object.size };
+
+    while (read_cache_prefetch_chunk(cache, &range, READ_TREE)) {
+        submitted->run(submitted);
+        next.id.serial++;
+    }
+    ck_assert_uint_eq(next.id.serial - object.id.serial, 4);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("read_cache");
@@ -131,6 +167,9 @@ int main(void)
     tcase_add_test(tcase, chunk_is_not_worth_reading_for_the_same_files_again);
     tcase_add_test(tcase, a_bounded_number_of_tiny_objects_is_cached_at_once);
     tcase_add_test(tcase, other_readers_evict_only_abandoned_read_ahead);
+    tcase_add_test(tcase,
+                   the_chunk_of_a_tree_passes_once_all_its_files_are_read);
+    tcase_add_test(tcase, a_tree_is_read_ahead_only_on_credit);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

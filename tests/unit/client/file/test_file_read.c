@@ -213,6 +213,53 @@ START_TEST(a_view_refers_to_the_chunks_that_were_read_ahead)
 }
 END_TEST
 
+START_TEST(a_view_has_the_zeros_of_holes_without_writing_them)
+{
+    struct file *file = create_file(INO);
+
+    for (size_t offset = 0; offset < SIZE; offset += MIB / 2) {
+        size_t start = offset + MIB / 2 - 3 * PAGE - 1;
+
+        memset(bytes + offset, 0, start - offset);
+        ck_assert_int_eq(
+            file_write(file, start, 3 * PAGE + 1, bytes + start, false), 0);
+    }
+    ck_assert_int_eq(file_fsync(file), 0);
+    ck_assert_uint_eq(expect_view(file, 0, 2 * STRIDE + 1), 2 * STRIDE);
+    for (size_t offset = 0; offset < SIZE; offset += MIB) {
+        ck_assert_uint_ge(expect_view(file, offset, MIB), MIB * 3 / 4);
+    }
+    (void)expect_view(file, 1, SIZE); /* more holes than a view takes */
+    file_put(file);
+}
+END_TEST
+
+#define N_ISLANDS 32u
+#define DISTANCE  (8 * SIZE)
+
+/* As cp does, after SEEK_DATA. */
+START_TEST(read_ahead_goes_on_beyond_holes)
+{
+    struct file_store_stats stats;
+    struct file *file = create_file(INO);
+
+    for (size_t i = 0; i < N_ISLANDS; i++) {
+        ck_assert_int_eq(file_write(file, i * DISTANCE, READ, bytes, false), 0);
+    }
+    ck_assert_int_eq(file_fsync(file), 0);
+    file_put(file);
+
+    file = open_in(file_fake_second_store(fake), INO);
+    for (size_t i = 0; i < N_ISLANDS; i++) {
+        expect_range(file, i * DISTANCE, READ);
+    }
+    file_store_get_stats(file_fake_second_store(fake), &stats);
+    ck_assert_uint_eq(stats.hits + stats.misses, N_ISLANDS);
+    ck_assert_uint_eq(counts_now().got_size, N_ISLANDS * READ);
+    file_put(file);
+}
+END_TEST
+
 /* The cache asserts in the end that no chunk is pinned. */
 START_TEST(a_failed_read_leaves_its_view_empty)
 {
@@ -343,6 +390,8 @@ int main(void)
     tcase_add_test(tcase,
                    a_scan_after_random_writes_survives_the_loss_of_a_node);
     tcase_add_test(tcase, a_view_refers_to_the_chunks_that_were_read_ahead);
+    tcase_add_test(tcase, a_view_has_the_zeros_of_holes_without_writing_them);
+    tcase_add_test(tcase, read_ahead_goes_on_beyond_holes);
     tcase_add_loop_test(tcase, random_reads_fetch_little_more_than_they_use, 0,
                         3);
     tcase_add_test(tcase, a_scan_after_random_reads_gets_whole_blocks_again);
