@@ -105,7 +105,9 @@ void fs_lookup_finish(const struct fs_lookup *lookup,
     int64_t name_ms = 0;
 
     inode_name_set(lookup->inode, lookup->query.parent, lookup->query.name);
-    if (S_ISDIR(lookup->attr.mode) || inode_is_used_alone(lookup->inode)) {
+    /* rsync, cp and tar use each name twice, long after their listing. */
+    if (S_ISDIR(lookup->attr.mode) || lookup->query.is_copied ||
+        inode_is_used_alone(lookup->inode)) {
         name_ms =
             inode_export_name(lookup->inode, lookup->query.parent,
                               lookup->query.stamp, lookup->query.is_shared);

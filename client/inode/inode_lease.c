@@ -5,8 +5,9 @@
  * that lock while it waits for another mount, which waits for this one. A
  * client that is killed while it waits for the lock cannot exit before it has
  * replied to that call. So names are never invalidated. The kernel may cache
- * the names of directories, of owned files and from listings for a short time,
- * which a recall waits out. It looks up all other names on each use. */
+ * the names of directories, of owned files, from listings and of a tree that is
+ * being copied for a short time, which a recall waits out. It looks up all
+ * other names on each use. */
 #include <errno.h>
 #include <sys/param.h>
 #include <sys/stat.h>

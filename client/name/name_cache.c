@@ -59,6 +59,7 @@ static int find_locked(struct name_cache *cache,
         return name_dir_lacks(dir, query->name) ? -ENOENT : -ERR_NEEDS_SHARD;
     }
     query->n_lookups = dir->usage.n_lookups += !query->is_listing;
+    query->is_copied = name_walk_is_copied(cache, dir);
     query->target = entry->target;
     query->is_shared = dir->cover == NAME_SHARED;
     query->stamp =

@@ -54,6 +54,7 @@ struct name_query {
     inode_stamp attr_stamp; /* of the request for `attr`; 0: there is none */
     Gabion__Attr attr;
     uint64_t n_lookups; /* of existing names in the directory, so far */
+    bool is_copied; /* a program reads the listed files, one after another */
 };
 
 /* Errors: -ENOENT no such name; -ERR_NEEDS_SHARD not known */

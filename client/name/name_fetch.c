@@ -760,6 +760,7 @@ int name_fetch_page(struct name_cache *cache,
     dir = name_dir_find(cache, ino);
     if (dir != NULL) {
         dir->usage.is_used = true;
+        dir->usage.was_listed = true;
         dir->usage.walked_until_ms = clock_mono_ms() + NAME_WALK_MS;
         name_walk_earn(cache, dir, page->n_entry);
     }

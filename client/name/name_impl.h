@@ -65,8 +65,9 @@ struct name_usage {
     uint64_t last_read;       /* the child in which a file was last read */
     int64_t walked_until_ms;  /* until then, all of it is likely to be read */
     int64_t loading_until_ms; /* lookups wait for a page until then */
-    bool is_used;             /* since the last reply */
-    bool is_unpaid;           /* its next use earns credit */
+    bool was_listed;
+    bool is_used;   /* since the last reply */
+    bool is_unpaid; /* its next use earns credit */
 };
 
 struct name_dir {
@@ -247,6 +248,10 @@ void name_walk_earn(struct name_cache *cache, struct name_dir *dir, size_t n);
 
 /* Add the subtrees to a request for a first page. */
 void name_walk_plan(struct name_cache *cache, Gabion__ReadDirRequest *request);
+
+/* See name_query.is_copied. */
+bool name_walk_is_copied(const struct name_cache *cache,
+                         const struct name_dir *dir);
 
 /* Record a lookup of a listed entry. */
 void name_walk_note(const struct name_entry *entry);

@@ -32,6 +32,9 @@
 /* A sorted order is expected after this many steps in it. */
 #define ORDERED_MIN 3u
 
+/* After this many, the program is taken to copy the tree. */
+#define COPIED_MIN 16u
+
 /* Each step in an order pays for sorting directories of this many entries. */
 #define SORTED_PER_STEP 1024u
 
@@ -318,6 +321,14 @@ bool name_cache_note_read(struct name_cache *cache, uint64_t ino)
 
     (void)count_walked(cache, ino);
     return cache->order != before;
+}
+
+bool name_walk_is_copied(const struct name_cache *cache,
+                         const struct name_dir *dir)
+{
+    return cache->n_ordered[cache->order] >= COPIED_MIN &&
+           dir->usage.was_listed && dir->usage.last_read != 0 &&
+           clock_mono_ms() < dir->usage.walked_until_ms;
 }
 
 /* Visit the siblings of the inode, and for a tree those of its ancestors. The
