@@ -51,6 +51,48 @@ static bool restart_node(struct rng *rng)
     return true;
 }
 
+/* One node too few for the default policy is left, for long enough that writers
+ * narrow their code. */
+static bool kill_too_many(struct rng *rng)
+{
+    const struct sim_node *first = cluster_pick(rng);
+    const struct sim_node *killed[NODES_MAX];
+    struct event *events[NODES_MAX];
+    unsigned n = 0;
+
+    for (unsigned i = 0;
+         i < sim_cluster.n_nodes && cluster_size() - n >= sim_cluster.min_write;
+         i++) {
+        const struct sim_node *node =
+            &sim_cluster.nodes[(first->id + i) % sim_cluster.n_nodes];
+
+        if (cluster_has(node)) {
+            killed[n++] = node;
+        }
+    }
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        if (cluster_has(&sim_cluster.nodes[i]) &&
+            !service_is_up(&sim_cluster.nodes[i])) {
+            return false;
+        }
+    }
+    if (n == 0 || n > sim_cluster.n_replicas / 2 || sim_cluster.min_write < 3) {
+        return false;
+    }
+    for (unsigned i = 0; i < n; i++) {
+        trace(TRACE_STEPS, "fault: node %u is killed", killed[i]->id);
+        events[i] = event_begin(EVENT_NODE_DOWN, killed[i]->machine);
+        service_hold(killed[i]);
+        process_kill(killed[i]->process);
+    }
+    action_sleep(rng_scale(rng, 3 * SECOND, 10 * SECOND));
+    for (unsigned i = 0; i < n; i++) {
+        service_release(killed[i]);
+        event_end(events[i]);
+    }
+    return true;
+}
+
 static bool pause_node(struct rng *rng)
 {
     return fault_pause(fault_pick_node(rng)->process, EVENT_NODE_DOWN, rng);
@@ -110,6 +152,7 @@ const struct action node_faults[] = {
     { "fault.node_power", 60, 30, cut_host },
     { "fault.node_kill_then_power", 30, 10, kill_then_cut_power },
     { "fault.cluster_power", 35, 4, cut_all_hosts },
+    { "fault.too_few_nodes", 50, 20, kill_too_many },
     { "fault.node_clock", 40, 50, step_clock },
     { 0 },
 };

@@ -1,5 +1,6 @@
 #include "tests/sim/cluster/audit/churn.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -61,6 +62,29 @@ bool churn_store(struct program *program,
                 sys_fsync(program, fd) == 0;
     free(bytes);
     return sys_close(program, fd) == 0 && is_stored;
+}
+
+int churn_verify(struct program *program,
+                 const char *path,
+                 size_t size,
+                 struct rng *rng)
+{
+    uint8_t *expected = sim_alloc(size);
+    uint8_t *bytes = sim_alloc(size);
+    int fd = sys_open(program, path, O_RDONLY, 0);
+    int n = fd < 0 ? fd : sys_pread(program, fd, bytes, size, 0);
+    int rc;
+
+    rng_fill(rng, expected, size);
+    rc = n < 0                                                  ? n
+         : n == (int)size && memcmp(bytes, expected, size) == 0 ? 0
+                                                                : -EBADMSG;
+    if (fd >= 0) {
+        (void)sys_close(program, fd);
+    }
+    free(expected);
+    free(bytes);
+    return rc;
 }
 
 static bool await_turn(void)

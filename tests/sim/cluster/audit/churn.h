@@ -22,3 +22,10 @@ bool churn_store(struct program *program,
                  const char *path,
                  size_t size,
                  struct rng *rng);
+
+/* Check that a file begins with the next `size` bytes of `rng`.
+ * Errors: -EBADMSG it does not; those of open and read */
+int churn_verify(struct program *program,
+                 const char *path,
+                 size_t size,
+                 struct rng *rng);

@@ -4,6 +4,7 @@ sim_sources += files(
   'claim.c',
   'copies.c',
   'database.c',
+  'narrow.c',
   'recovery.c',
   'steady.c',
   'tolerance.c',

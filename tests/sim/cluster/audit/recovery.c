@@ -7,16 +7,13 @@
 #include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/audit/churn.h"
 #include "tests/sim/cluster/audit/database.h"
+#include "tests/sim/cluster/audit/narrow.h"
 #include "tests/sim/cluster/audit/steady.h"
 #include "tests/sim/cluster/audit/verdict.h"
 
 /* Retries back off for up to a minute, and the second search after a restart
  * follows a minute later. */
 #define REPAIR_NS (150 * SECOND)
-
-/* The scan for narrow data backs off for up to two minutes, and a loan of an
- * object can last half a minute longer. */
-#define CONVERSION_NS (200 * SECOND)
 
 /* Files stay for 3 minutes after the expiry of a session (mount.md). */
 #define FREEING_NS (300 * SECOND)
@@ -116,31 +113,6 @@ static char *is_collected(const struct claim *claim,
         }
     }
     return NULL;
-}
-
-/* verdict_condition. Status must not hide a narrow object, so the databases are
- * searched too. */
-static char *is_converted(const struct claim *claim,
-                          const struct sim_census *census,
-                          void *context)
-{
-    int64_t n = claim->n_narrow;
-
-    (void)census;
-    (void)context;
-    for (unsigned i = 0; n == 0 && i < claim->n_shards; i++) {
-        sqlite3 *database =
-            database_of_shard(&sim_cluster.nodes[claim->shards[i].newest], i);
-
-        if (database != NULL) {
-            n = database_number(database,
-                                "SELECT count(*) FROM object JOIN extent"
-                                " USING (session, serial) WHERE unit >> 32");
-        }
-        (void)sqlite3_close(database);
-    }
-    return n == 0 ? NULL
-                  : sim_format("%" PRId64 " objects or extents are narrow", n);
 }
 
 /* ----------------------------------------------------------------- metadata */
@@ -279,7 +251,7 @@ void audit_recovery(void)
                       &recovery);
     }
     if (!recovery.has_loss) {
-        verdict_await("narrow data stays", CONVERSION_NS, is_converted, NULL);
+        narrow_await_conversion();
     }
     check_with_fsck(recovery.has_loss);
     for (unsigned i = 0; i < claim_latest()->n_shards; i++) {
@@ -416,6 +388,9 @@ void audit_emptiness(void)
 {
     bool is_patient = choose_flag("audit.patient", 15);
 
+    if (choose_flag("fault.narrow", 15)) {
+        narrow_check();
+    }
     if (choose_flag("fault.steady", 30)) {
         steady_check();
     }

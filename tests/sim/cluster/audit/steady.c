@@ -336,21 +336,13 @@ static bool is_whole(const struct steady *steady, const struct counted *object)
 static void read_file(struct program *program, const struct sample *file)
 {
     struct rng content = rng_named(file->path, 0);
-    uint8_t *expected = sim_alloc(file->size);
-    uint8_t *bytes = sim_alloc(file->size);
-    int fd = sys_open(program, file->path, O_RDONLY, 0);
-    int n = fd < 0 ? fd : sys_pread(program, fd, bytes, file->size, 0);
+    int rc = churn_verify(program, file->path, file->size, &content);
 
-    rng_fill(&content, expected, file->size);
-    if (n != (int)file->size || memcmp(bytes, expected, file->size) != 0) {
+    if (rc != 0) {
         sim_fail("damage spoils a read",
-                 "%s has enough blocks, but reading its %zu bytes returns %d, "
-                 "or wrong ones",
-                 file->path, file->size, n);
+                 "%s has enough blocks, but reading its %zu bytes gives %s",
+                 file->path, file->size, strerrorname_np(-rc));
     }
-    (void)sys_close(program, fd);
-    free(expected);
-    free(bytes);
 }
 
 /* A new mount has nothing cached. */
