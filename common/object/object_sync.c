@@ -437,22 +437,24 @@ static int store_again(struct object_writer *writer)
     return rc;
 }
 
-/* The result once the deadline has passed. */
-static int conclude(const struct sync *sync)
-{
-    if (is_enough(sync->writer)) {
-        return 0;
-    }
-    give_up_retired_nodes(sync->writer);
-    return is_hopeless(sync->writer) ? -EIO : object_writer_error(sync->rc);
-}
-
 /* Errors: those of write_outage_examine() */
 static int check_outage(const struct sync *sync, bool has_timed_out)
 {
     return sync->failed != 0 && !is_enough(sync->writer)
                ? write_outage_examine(sync->writer, has_timed_out)
                : 0;
+}
+
+/* The result once the deadline has passed. */
+static int conclude(const struct sync *sync, bool is_patient)
+{
+    int rc = check_outage(sync, is_patient);
+
+    if (rc != 0 || is_enough(sync->writer)) {
+        return rc;
+    }
+    give_up_retired_nodes(sync->writer);
+    return is_hopeless(sync->writer) ? -EIO : object_writer_error(sync->rc);
 }
 
 static int run(struct sync *sync, bool is_patient)
@@ -501,8 +503,7 @@ static int run(struct sync *sync, bool is_patient)
         }
         pause_ms = objio_next_backoff(pause_ms);
         if (clock_mono_ms() >= sync->deadline_ms) {
-            rc = check_outage(sync, is_patient);
-            return rc != 0 ? rc : conclude(sync);
+            return conclude(sync, is_patient);
         }
     }
 }

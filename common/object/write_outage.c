@@ -32,11 +32,16 @@ struct node_list {
 
 /* ------------------------------------------------------------------- probes */
 
+struct probes {
+    struct block_op ops[PLACEMENT_WIDTH_MAX];
+    uint32_t n_running;
+};
+
 static void probe_done(struct block_op *op)
 {
-    uint32_t *n_running = op->context;
+    struct probes *probes = op->context;
 
-    --*n_running;
+    probes->n_running--;
     op->context = NULL;
 }
 
@@ -44,20 +49,20 @@ static void probe_done(struct block_op *op)
 static void probe(struct block_io *io, struct node_list *nodes)
 {
     struct block_queue *queue = io->queue(io);
-    struct block_op ops[PLACEMENT_WIDTH_MAX];
     int64_t until_ms = clock_mono_ms() + PROBE_MS;
     uint32_t n = queue != NULL ? nodes->n : 0;
-    uint32_t n_running = n;
+    struct probes probes = { .n_running = n };
+    struct block_op *ops = probes.ops;
 
     for (uint32_t i = 0; i < n; i++) {
         ops[i] = (struct block_op){ .type = BLOCK_SYNC,
                                     .node = nodes->ids[i],
                                     .deadline_ms = until_ms + RETRY_MS_MAX,
                                     .done = probe_done,
-                                    .context = &n_running };
+                                    .context = &probes };
         io->start(io, queue, &ops[i]);
     }
-    while (n_running > 0 && clock_mono_ms() < until_ms) {
+    while (probes.n_running > 0 && clock_mono_ms() < until_ms) {
         (void)io->wait(io, queue, until_ms);
     }
     for (uint32_t i = 0; i < n; i++) {
@@ -65,7 +70,7 @@ static void probe(struct block_io *io, struct node_list *nodes)
             io->cancel(io, &ops[i]);
         }
     }
-    while (n_running > 0) {
+    while (probes.n_running > 0) {
         (void)io->wait(io, queue, clock_mono_ms() + RETRY_MS_MAX);
     }
     nodes->n = 0;
