@@ -22,8 +22,10 @@
      SIGNAL_BIT(SIGWINCH) | SIGNAL_BIT(SIGSTOP) | SIGNAL_BIT(SIGTSTP) | \
      SIGNAL_BIT(SIGTTIN) | SIGNAL_BIT(SIGTTOU))
 
-/* The kernel's PF_IO_WORKER and PF_SIGNALED, in the flags of /proc/TID/stat. */
+/* The kernel's PF_IO_WORKER, PF_FORKNOEXEC and PF_SIGNALED, in the flags of
+ * /proc/TID/stat. */
 #define FLAG_IO_WORKER 0x10u
+#define FLAG_FORKED    0x40u
 #define FLAG_SIGNALED  0x400u
 
 /* Fields of /proc/TID/stat between the command name and the flags. */
@@ -235,6 +237,103 @@ struct system_call caller_system_call(uint32_t tid)
                                  hash_buffer(0, call.text, strlen(call.text)) };
 }
 
+enum path_use {
+    PATH_CREATED,
+    PATH_OPENED,
+    PATH_EXAMINED
+};
+
+/* Where a system call has its path. Its directory, if any, comes just before.
+ */
+struct path_argument {
+    long number;
+    enum path_use use;
+    unsigned index;
+    bool has_directory;
+};
+
+static const struct path_argument path_arguments[] = {
+#ifdef SYS_mkdir
+    { SYS_mkdir, PATH_CREATED, 0, false },
+    { SYS_mknod, PATH_CREATED, 0, false },
+    { SYS_creat, PATH_CREATED, 0, false },
+    { SYS_symlink, PATH_CREATED, 1, false },
+    { SYS_link, PATH_CREATED, 1, false },
+    { SYS_rename, PATH_CREATED, 1, false },
+    { SYS_open, PATH_OPENED, 0, false },
+    { SYS_unlink, PATH_EXAMINED, 0, false },
+    { SYS_stat, PATH_EXAMINED, 0, false },
+    { SYS_lstat, PATH_EXAMINED, 0, false },
+#endif
+#ifdef SYS_renameat
+    { SYS_renameat, PATH_CREATED, 3, true },
+#endif
+    { SYS_renameat2, PATH_CREATED, 3, true },
+    { SYS_mkdirat, PATH_CREATED, 1, true },
+    { SYS_mknodat, PATH_CREATED, 1, true },
+    { SYS_symlinkat, PATH_CREATED, 2, true },
+    { SYS_linkat, PATH_CREATED, 3, true },
+    { SYS_openat, PATH_OPENED, 1, true },
+    { SYS_openat2, PATH_OPENED, 1, true },
+    { SYS_unlinkat, PATH_EXAMINED, 1, true },
+    { SYS_newfstatat, PATH_EXAMINED, 1, true },
+    { SYS_statx, PATH_EXAMINED, 1, true },
+};
+
+/* Read up to `size` bytes of the thread's memory. Returns their number. */
+static size_t read_memory(uint32_t tid,
+                          uint64_t address,
+                          void *ret_bytes,
+                          size_t size)
+{
+    FILE *file = process_open((pid_t)tid, "mem");
+    ssize_t n = 0;
+
+    if (file != NULL) {
+        n = pread(fileno(file), ret_bytes, size, (off_t)address);
+        (void)fclose(file);
+    }
+    return n > 0 ? (size_t)n : 0;
+}
+
+/* The flags follow the path. openat2(2) has their address there. */
+static bool opens_to_create(uint32_t tid,
+                            const struct call *call,
+                            unsigned index)
+{
+    uint64_t flags = call->arguments[index + 1];
+
+    return (call->number != SYS_openat2 ||
+            read_memory(tid, flags, &flags, sizeof flags) == sizeof flags) &&
+           (flags & O_CREAT) != 0;
+}
+
+bool caller_path(uint32_t tid, struct caller_path *ret_path)
+{
+    const struct path_argument *found = NULL;
+    struct call call = { .number = 0 };
+    size_t n;
+
+    if (!read_call(tid, &call)) {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof path_arguments / sizeof *found; i++) {
+        found = path_arguments[i].number == call.number ? &path_arguments[i]
+                                                        : found;
+    }
+    if (found == NULL) {
+        return false;
+    }
+    ret_path->is_created = found->use == PATH_CREATED ||
+                           (found->use == PATH_OPENED &&
+                            opens_to_create(tid, &call, found->index));
+    ret_path->is_from_cwd = !found->has_directory ||
+                            (int)call.arguments[found->index - 1] == AT_FDCWD;
+    n = read_memory(tid, call.arguments[found->index], ret_path->text,
+                    sizeof ret_path->text);
+    return memchr(ret_path->text, '\0', n) != NULL;
+}
+
 static bool uses_real_ids(const struct call *call)
 {
     switch (call->number) {
@@ -354,14 +453,43 @@ bool caller_shares_user_namespace(uint32_t tid)
     return is_same;
 }
 
-bool caller_is_umount(uint32_t tid)
+void caller_program(uint32_t tid, char ret_name[CALLER_PROGRAM_SIZE])
 {
     FILE *file = process_open((pid_t)tid, "comm");
-    char name[16] = "";
 
+    ret_name[0] = '\0';
     if (file != NULL) {
-        name[fread(name, 1, sizeof name - 1, file)] = '\0';
+        ret_name[fread(ret_name, 1, CALLER_PROGRAM_SIZE - 1, file)] = '\0';
+        ret_name[strcspn(ret_name, "\n")] = '\0';
         (void)fclose(file);
     }
-    return strcmp(name, "umount\n") == 0;
+}
+
+bool caller_is_forked(uint32_t tid)
+{
+    return (read_flags(tid, 0) & FLAG_FORKED) != 0;
+}
+
+bool caller_has_child(uint32_t tid)
+{
+    char name[32];
+    FILE *file;
+    bool has;
+
+    (void)snprintf(name, sizeof name, "task/%u/children", tid);
+    file = process_open((pid_t)tid, name);
+    if (file == NULL) {
+        return false;
+    }
+    has = fgetc(file) != EOF;
+    (void)fclose(file);
+    return has;
+}
+
+bool caller_is_umount(uint32_t tid)
+{
+    char name[CALLER_PROGRAM_SIZE];
+
+    caller_program(tid, name);
+    return strcmp(name, "umount") == 0;
 }

@@ -2,6 +2,7 @@
  * Thread-safe. */
 #pragma once
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -36,6 +37,28 @@ bool caller_is_copying_up(uint32_t tid);
 
 /* Whether the thread is known to be in this process's user namespace. */
 bool caller_shares_user_namespace(uint32_t tid);
+
+struct caller_path {
+    bool is_created;  /* the call creates the last component if it is missing */
+    bool is_from_cwd; /* the call has no descriptor of a directory */
+    char text[PATH_MAX];
+};
+
+/* Get the path of the thread's system call; of a link or rename, the new one.
+ * Returns false unless it creates, opens, examines or unlinks that path, and if
+ * caller_system_call() does not know the call. */
+bool caller_path(uint32_t tid, struct caller_path *ret_path);
+
+#define CALLER_PROGRAM_SIZE 17
+
+/* The name of the thread's program; empty if the thread is not visible. */
+void caller_program(uint32_t tid, char ret_name[CALLER_PROGRAM_SIZE]);
+
+/* Whether the thread is known to have come from fork(2) without execve(2). */
+bool caller_is_forked(uint32_t tid);
+
+/* Whether the thread is known to have a child process. */
+bool caller_has_child(uint32_t tid);
 
 /* Whether the thread is visible and belongs to umount(8). */
 bool caller_is_umount(uint32_t tid);

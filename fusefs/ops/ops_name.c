@@ -5,6 +5,7 @@
 
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/snapdir.h"
 
 static void forget(struct client *client, fuse_ino_t node, uint64_t n)
 {
@@ -75,7 +76,11 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (wanted.is_in_alias) {
         entry.cache_ms = 0;
     }
-    if (rc == -ENOENT && (fs_is_snapshot(ino) || fs_is_snapdir(client, name))) {
+    if (rc == -ENOENT && !fs_is_snapshot(ino) && fs_is_snapdir(client, name) &&
+        snapdir_gives_way(wanted.thread, name)) {
+        entry.cache_ms = 0; /* it still exists for other calls */
+    } else if (rc == -ENOENT &&
+               (fs_is_snapshot(ino) || fs_is_snapdir(client, name))) {
         rc = fs_snapshot_lookup(&caller, ino, name, &entry);
     }
     if (rc == -ENOENT && entry.cache_ms != 0) {

@@ -217,7 +217,7 @@ enum s3_error metadata_new_put(struct s3_request *request, struct put *ret_put)
         .condition = metadata_parse_condition(request),
         .record = annotation_new_object(request->arena),
     };
-    error = put_check_key(request, request->key);
+    error = key_check(request, request->key);
     if (error == S3_OK && storage_class != NULL) {
         error = storage_class_parse(request, storage_class, request->key,
                                     &ret_put->record->storage_class);

@@ -27,7 +27,7 @@ bool metadata_is_standard_header(const char *name);
 struct condition metadata_parse_condition(const struct s3_request *request);
 
 /* Begin a put with the request's key, condition and encryption, and an empty
- * record. Errors: those of put_check_key() and protection_admit_encryption();
+ * record. Errors: those of key_check() and protection_admit_encryption();
  * S3_INVALID_STORAGE_CLASS, S3_INVALID_ARGUMENT */
 MUST_CHECK enum s3_error metadata_new_put(struct s3_request *request,
                                           struct put *ret_put);

@@ -72,21 +72,6 @@ bool key_is_folder(const char *key)
     return length > 0 && key[length - 1] == '/';
 }
 
-size_t key_length_through(const char *key, const char *name)
-{
-    size_t found = 0;
-
-    for (size_t offset = 0; key[offset] != '\0';) {
-        size_t end = offset + strcspn(key + offset, "/");
-
-        if (name_is(key + offset, end - offset, name)) {
-            found = end;
-        }
-        offset = key[end] == '/' ? end + 1 : end;
-    }
-    return found;
-}
-
 uint64_t key_hash(const char *key)
 {
     uint64_t hash = 0;

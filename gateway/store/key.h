@@ -19,8 +19,5 @@ MUST_CHECK enum s3_error key_check(struct s3_request *request, const char *key);
  * of its directory. It has no versions and cannot be uploaded in parts. */
 bool key_is_folder(const char *key);
 
-/* The length of the key up to the end of its last component `name`, or 0. */
-size_t key_length_through(const char *key, const char *name);
-
 /* A hash that is stored, and on which all gateways must agree. */
 uint64_t key_hash(const char *key);

@@ -13,9 +13,6 @@
 #include "gateway/store/retention.h"
 #include "gateway/store/versioning.h"
 
-/* The default of the mount option `snapdir`. */
-#define SNAPDIR ".snapshots"
-
 /* The context of the attempts to commit a put. */
 struct commit {
     struct put *put;
@@ -91,27 +88,6 @@ static int begin_draft(const struct s3_request *request, struct put *put)
     }
     prefix_load_add(request->store->prefixes, bucket, put->key);
     return rc;
-}
-
-enum s3_error put_check_key(struct s3_request *request, const char *key)
-{
-    struct tree tree = { request->store->client, request->bucket->info.ino };
-    enum s3_error error = key_check(request, key);
-    size_t length = key_length_through(key, SNAPDIR);
-    struct fs_info info;
-    int rc;
-
-    if (error != S3_OK || length == 0) {
-        return error;
-    }
-    rc = tree_lookup(tree, arena_copy(request->arena, key, length), &info);
-    fs_info_clear(&info);
-    if (rc == -ENOENT) {
-        return s3_fail(request, S3_INVALID_OBJECT_NAME,
-                       "The name " SNAPDIR
-                       " is reserved: mounts show snapshots there.");
-    }
-    return rc == 0 ? S3_OK : change_fail(request, key, rc);
 }
 
 int put_follow_class(const struct put *put)

@@ -43,12 +43,6 @@ MUST_CHECK int put_find_slot(const struct s3_request *request,
                              uint64_t *ret_nearest,
                              unsigned *ret_slot);
 
-/* Check the key of a new upload. It must not create an entry ".snapshots",
- * which would hide a directory's snapshots. Errors: those of key_check();
- * S3_KEY_CONFLICT */
-MUST_CHECK enum s3_error put_check_key(struct s3_request *request,
-                                       const char *key);
-
 /* Prepare to receive the bytes. The key and the condition are checked now, so
  * that a client need not send a body in vain.
  * Errors: those of put_commit() */

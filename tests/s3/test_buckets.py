@@ -194,14 +194,14 @@ class Properties(s3test.TestCase):
             lambda: s3test.request("DELETE", f"/{self.bucket}", user=self.user).status == 204,
             "the bucket is deleted")
 
-    def test_no_key_hides_the_snapshots(self):
-        for key in ".snapshots", ".snapshots/", ".snapshots/1/f", "a/.snapshots/f":
-            for call in self.s3.put_object, self.s3.create_multipart_upload:
-                with self.assertFails(400, "InvalidObjectName"):
-                    call(Bucket=self.bucket, Key=key)
-        (self.directory / "a/.snapshots").mkdir(parents=True)
-        for key in "a/.snapshots/1/f", ".snapshots2/b.snapshots":
-            self.put(key)
+    def test_a_key_takes_the_name_of_the_snapshots(self):
+        self.put("a/f")
+        s3test.gabion("snapshot", "create", f"/buckets/{self.bucket}", "1")
+        self.addCleanup(s3test.gabion, "snapshot", "delete", f"/buckets/{self.bucket}@1")
+        self.assertEqual(os.listdir(self.directory / "a/.snapshots"), ["1"])
+        self.s3.put_object(Bucket=self.bucket, Key="a/.snapshots/1/f", Body=b"real")
+        self.assertEqual((self.directory / "a/.snapshots/1/f").read_bytes(), b"real")
+        self.assertEqual(os.listdir(self.directory / ".snapshots/1/a"), ["f"])
 
 
 if __name__ == "__main__":

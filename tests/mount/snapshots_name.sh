@@ -1,0 +1,74 @@
+#!/bin/bash
+# The virtual directory .snapshots gives way to a real entry, and can still be read.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 1
+
+# Each runs in a directory of its own that is in the snapshot "old", with a file "file".
+# shellcheck disable=SC2016
+makers=(
+    'mkdir .snapshots' 'mkdir -p .snapshots/old/new' 'echo new >.snapshots' 'mkfifo .snapshots'
+    'ln -s file .snapshots' 'ln file .snapshots' 'mv file .snapshots' 'mkdir d && mv -T d .snapshots'
+    'python3 -c "import os; os.rename(\"file\", \".snapshots\")"' 'install -d .snapshots' 'cp file .snapshots'
+)
+# These copy the entry .snapshots of $from.
+# shellcheck disable=SC2016
+copiers=(
+    'cp -a $from/. .' 'cp -a $from/.snapshots .' 'cp -a $from/.snapshots $PWD/.snapshots' 'cp -a -t . $from/.snapshots'
+    'rsync -a $from/ .' 'rsync -rl --delete-before $from/ $PWD' 'rsync -a $from/.snapshots $PWD/'
+    'rsync -a --delete -e $work/shell $from/ host:$PWD' 'rsync -a -e $work/shell host:$from/.snapshots .'
+    'tar -C $from -cf - . | tar -xf -' 'cp -a $from $work/spare && mv $work/spare/.snapshots . && rmdir $work/spare'
+)
+# These copy the snapshot's file to somewhere below $to.
+# shellcheck disable=SC2016
+readers=(
+    'cp -a .snapshots $to' 'cp -a -t $to .snapshots/' 'cp --parents .snapshots/old/file $to' 'cp -a $PWD/.snapshots/old $to'
+    'rsync -a .snapshots $to' 'rsync -aR .snapshots/old/file $to' 'rsync -a $PWD/.snapshots/old/ $to'
+    'echo .snapshots/old/file | rsync -a --files-from=- . $to' 'rsync -a -e $work/shell host:$PWD/.snapshots $to'
+    'rsync -a --copy-dest=$PWD/.snapshots/old --size-only $work/decoy/ $to' 'tar -cf - .snapshots | tar -C $to -xf -'
+    '(cd .snapshots/old && rsync -a . $to)' 'ln -s .snapshots/old link && rsync -a link/ $to'
+    'ls -ld .snapshots && rsync .snapshots && cat "$(realpath .snapshots/old/file)" >$to/file'
+)
+
+enter_next() {
+    cd "$mnt/$((++n))"
+    [ "$(cat .snapshots/old/file)" = old ] || fail "the snapshot is not shown"
+}
+
+# shellcheck disable=SC2016
+printf '#!/bin/sh\nshift\nexec sh -c "$*"\n' >"$work/shell"
+chmod +x "$work/shell"
+mkdir -p "$work"/{directory/.snapshots/old,file,symlink,decoy}
+echo new | tee "$work"/{directory/.snapshots/old/other,file/.snapshots,decoy/file} >/dev/null
+ln -s nowhere "$work/symlink/.snapshots"
+
+up_and_mount
+for i in $(seq $((${#makers[@]} + 3 * ${#copiers[@]} + 1))); do
+    mkdir "$mnt/$i"
+    echo old >"$mnt/$i/file"
+done
+gabion snapshot create / old >/dev/null
+n=0
+
+for command in "${makers[@]}"; do
+    enter_next
+    eval "$command" && [ -n "$(find . -maxdepth 1 -name .snapshots)" ] || fail "$command"
+done
+for from in "$work"/{directory,file,symlink}; do
+    for command in "${copiers[@]}"; do
+        enter_next
+        eval "$command" && diff -r --no-dereference "$from/.snapshots" .snapshots || fail "$command, from $from"
+    done
+done
+
+echo "the snapshot is in the parent's directory, and returns with the name"
+[ "$(cat "../.snapshots/old/$n/file")" = old ] || fail "the parent does not lead to the snapshot"
+rm .snapshots
+[ "$(cat .snapshots/old/file)" = old ] || fail "the virtual directory has not returned"
+
+enter_next
+for command in "${readers[@]}"; do
+    to=$(mktemp -d "$work/to.XXXXXX")
+    eval "$command" >/dev/null && [ "$(find "$to" -name file -exec cat {} +)" = old ] || fail "$command"
+done
+cd /
