@@ -21,4 +21,5 @@ enum allocate_how {
     ALLOCATE_PUNCH = 2,       /* keeping the size */
     ALLOCATE_ZERO = 3,        /* keeping the size */
     ALLOCATE_ZERO_EXTEND = 4, /* the size, if needed */
+    ALLOCATE_KEEP = 5,        /* the size and the data */
 };

@@ -114,7 +114,8 @@ ROW(COMMIT_WRITES, commit_writes, apply_commit_writes, \
     SLOTS(slot_check_files(apply->db, body)), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(confine_commit(authorizer, body, why)), \
     REPLAY(REPEAT_HARMS, EXCUSE_OVERWRITTEN, true, EREMOTEIO)) \
-ROW(ALLOCATE, allocate, apply_allocate, TRAITS(OP_FREES | OP_EDITS), LEVEL(0), \
+ROW(ALLOCATE, allocate, apply_allocate, TRAITS(OP_FREES | OP_EDITS), \
+    LEVEL(body->how == ALLOCATE_KEEP ? FEATURE_LEVEL_NARROW : FEATURE_LEVEL_BASE), \
     VALIDATE(validate_allocate(body, msg)), SPACE(0), AFTER(NULL), HISTORY(KEEPS_REMOVED), LOCKS(0), \
     INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0)) \

@@ -272,6 +272,12 @@ int validate_attr(const Gabion__Attr *attr, struct errmsg *msg)
         rc = validate_file_size(attr->allocated, msg);
     }
     if (rc == 0) {
+        rc = validate_file_size(attr->unwritten, msg);
+    }
+    if (rc == 0) {
+        rc = validate_file_size(attr->preallocated_to, msg);
+    }
+    if (rc == 0) {
         rc = REQUIRE(attr->parent <= INT64_MAX, msg,
                      "parent inode %" PRIu64 " is out of range", attr->parent);
     }
@@ -471,6 +477,10 @@ int validate_commit(const Gabion__CommitWrites *op, struct errmsg *msg)
         for (size_t j = 0; j < file->n_hole && rc == 0; j++) {
             rc = validate_range(file->hole[j]->offset, file->hole[j]->length,
                                 msg);
+        }
+        for (size_t j = 0; j < file->n_preallocated && rc == 0; j++) {
+            rc = validate_range(file->preallocated[j]->offset,
+                                file->preallocated[j]->length, msg);
         }
     }
     return rc;

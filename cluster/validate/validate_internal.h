@@ -18,7 +18,7 @@
 /* Values of fields, as metadata.proto numbers them. */
 #define RENAME_FLAG_MAX  2u /* 1 NOREPLACE, 2 EXCHANGE, never both */
 #define XATTR_FLAG_MAX   2u /* 1 CREATE, 2 REPLACE, never both */
-#define ALLOCATE_HOW_MAX 4u
+#define ALLOCATE_HOW_MAX 5u
 #define LOCK_TYPE_MAX    2u /* 0 none, 1 shared, 2 exclusive */
 
 /* Set `msg` from a format and its arguments, and evaluate to -EINVAL. */

@@ -315,6 +315,7 @@ static void make_allocate(Gabion__Op *op)
     body->offset = random_below(MODEL_FILE_MAX);
     body->length = random_below(MODEL_FILE_MAX - body->offset);
     body->how = (uint32_t)random_below(6);
+    body->how += body->how == 5; /* invalid at every feature level, like 0 */
     op->body_case = GABION__OP__BODY_ALLOCATE;
     op->allocate = body;
 }

@@ -211,6 +211,7 @@ unit_tests = {
   'storaged/meta/apply/test_apply_commit.c': ['lib/apply_world.c', 'lib/meta_commit.c',
     'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_cut.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],
+  'storaged/meta/apply/test_apply_prealloc.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_grouping.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_file.c': ['lib/apply_world.c', 'lib/meta_commit.c',
     'lib/meta_fixture.c'],

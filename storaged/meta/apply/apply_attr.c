@@ -8,6 +8,7 @@
 #include "storaged/meta/apply/apply_file.h"
 #include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/db/meta_extra.h"
+#include "storaged/meta/db/meta_prealloc.h"
 #include "storaged/meta/db/meta_rewrite.h"
 #include "storaged/meta/usage/rows/parents.h"
 
@@ -34,6 +35,9 @@ static int set_size(struct apply *apply,
 {
     int rc = apply_check_no_appends(apply, inode->ino);
 
+    if (rc == 0 && size <= inode->size) {
+        rc = meta_prealloc_remove(apply->db, inode, size, FILE_SIZE_MAX);
+    }
     if (rc != 0) {
         return rc;
     }

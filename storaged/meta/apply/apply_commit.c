@@ -6,10 +6,10 @@
  * extents, leases and versions. From then on nothing can refuse the op, so it
  * changes all of its files or none. For each file, commit_file() calls
  * write_data(): cut() punches the holes and sets the size, and write_extents()
- * clears each range and inserts the new extents. commit_file() then sets the
- * attributes, writes the inode and adds it to the result. At last the
- * dispatcher writes the tally, and objects that no extent refers to become
- * garbage.
+ * clears each range and inserts the new extents, and preallocate() adds the
+ * ranges of fallocate(2). commit_file() then sets the attributes, writes the
+ * inode and adds it to the result. At last the dispatcher writes the tally, and
+ * objects that no extent refers to become garbage.
  *
  * What can go wrong:
  *
@@ -37,6 +37,7 @@
 #include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
+#include "storaged/meta/db/meta_prealloc.h"
 
 /* The attributes that a commit may set. */
 #define VALID_WITH_BYTES \
@@ -134,8 +135,8 @@ static bool is_extent_valid(const Gabion__CommitWrites *op,
 static bool changes_nothing(const Gabion__FileWrite *file)
 {
     return file->n_extent == 0 && file->n_hole == 0 && !file->sets_size &&
-           file->end == 0 && file->set == NULL && file->mtime_ns == 0 &&
-           file->ctime_ns == 0;
+           file->n_preallocated == 0 && file->end == 0 && file->set == NULL &&
+           file->mtime_ns == 0 && file->ctime_ns == 0;
 }
 
 static bool is_exempt(const struct apply *apply, const Gabion__FileWrite *file)
@@ -143,6 +144,17 @@ static bool is_exempt(const struct apply *apply, const Gabion__FileWrite *file)
     return apply->op->session == 0 ||
            (changes_nothing(file) &&
             meta_db_feature_level(apply->db) >= FEATURE_LEVEL_COHERENCE);
+}
+
+static bool are_ranges_valid(Gabion__ByteRange *const *ranges, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (ranges[i]->offset > FILE_SIZE_MAX ||
+            ranges[i]->length > FILE_SIZE_MAX - ranges[i]->offset) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static int check_file(struct apply *apply,
@@ -167,11 +179,9 @@ static int check_file(struct apply *apply,
         }
         end = extent->offset + extent->length;
     }
-    for (size_t i = 0; i < file->n_hole; i++) {
-        if (file->hole[i]->offset > FILE_SIZE_MAX ||
-            file->hole[i]->length > FILE_SIZE_MAX - file->hole[i]->offset) {
-            return -EINVAL;
-        }
+    if (!are_ranges_valid(file->hole, file->n_hole) ||
+        !are_ranges_valid(file->preallocated, file->n_preallocated)) {
+        return -EINVAL;
     }
     rc = apply_get_unlocked(apply, file->ino, &inode);
     if (rc == 0) {
@@ -298,16 +308,47 @@ static int cut(struct apply *apply,
     }
     for (size_t i = 0; rc == 0 && i < file->n_hole; i++) {
         const Gabion__ByteRange *hole = file->hole[i];
+        uint64_t end = hole->offset + hole->length;
 
         assert(hole->length <= FILE_SIZE_MAX - hole->offset);
-        rc = meta_cut_punch(apply->db, inode, hole->offset,
-                            hole->offset + hole->length, &budget);
+        rc = meta_prealloc_remove(apply->db, inode, hole->offset, end);
+        if (rc == 0) {
+            rc = meta_cut_punch(apply->db, inode, hole->offset, end, &budget);
+        }
+    }
+    if (rc == 0 && file->sets_size && file->end < inode->size) {
+        rc = meta_prealloc_remove(apply->db, inode, file->end, FILE_SIZE_MAX);
     }
     if (rc == 0 && file->sets_size) {
         rc = meta_cut_punch(apply->db, inode, file->end, inode->size, &budget);
         inode->size = file->end;
     }
     return rc;
+}
+
+static int preallocate(struct apply *apply,
+                       const Gabion__FileWrite *file,
+                       struct meta_inode *inode)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < file->n_preallocated; i++) {
+        const Gabion__ByteRange *range = file->preallocated[i];
+
+        rc = meta_prealloc_add(apply->db, inode, range->offset,
+                               range->offset + range->length);
+    }
+    return rc;
+}
+
+/* Whether the commit has no effect on the file's bytes or size. */
+static bool is_void_write(const struct apply *apply,
+                          const Gabion__FileWrite *file,
+                          const struct meta_inode *inode)
+{
+    return file->n_extent == 0 && file->n_hole == 0 &&
+           (apply_file_is_void_truncation(apply, inode, file->end) ||
+            (!file->sets_size && file->end <= inode->size));
 }
 
 /* Whether the sender states that the commit only moves the file's bytes. */
@@ -336,14 +377,16 @@ static int write_data(struct apply *apply,
                       struct meta_inode *inode)
 {
     uint64_t version = inode->data_version;
-    bool is_void = file->n_extent == 0 && file->n_hole == 0 &&
-                   apply_file_is_void_truncation(apply, inode, file->end);
+    bool is_void = is_void_write(apply, file, inode);
     int rc;
 
     assert(S_ISREG(inode->mode)); /* check_file() */
     rc = cut(apply, op, file, inode);
     if (rc == 0) {
         rc = write_extents(apply, op, file, inode);
+    }
+    if (rc == 0) {
+        rc = preallocate(apply, file, inode);
     }
     inode->data_version++;
     /* The mark protects only the sender's own bytes from late changes, so the
@@ -374,6 +417,17 @@ static int set_with_data(struct apply *apply,
                : 0;
 }
 
+/* Whether the writer's own later change has given the file its ctime. Under the
+ * writer's lease, no program has seen that ctime without the new bytes. */
+static bool is_ctime_shown(const struct apply *apply,
+                           const Gabion__FileWrite *file,
+                           const struct meta_inode *inode)
+{
+    return file->shown_ctime_ns != 0 && !file->is_late &&
+           inode->ctime_ns <= file->shown_ctime_ns &&
+           meta_db_feature_level(apply->db) >= FEATURE_LEVEL_NARROW;
+}
+
 /* Backup programs skip a file whose ctime and size are the same. So new bytes
  * raise the ctime even if the writer's clock is behind it, or another change
  * has overtaken them. The first bytes of a file change its size. They are often
@@ -387,6 +441,7 @@ static void raise_ctime(const struct apply *apply,
         inode->ctime_ns = file->ctime_ns;
     } else if (is_rewritten && file->ctime_ns != 0 &&
                inode->ctime_ns < INT64_MAX &&
+               !is_ctime_shown(apply, file, inode) &&
                meta_db_feature_level(apply->db) >= FEATURE_LEVEL_GRANTS) {
         inode->ctime_ns++;
     }
@@ -404,8 +459,9 @@ static int commit_file(struct apply *apply,
     if (rc == -ENOENT) {
         return apply_add_attr(apply, NULL);
     }
-    if (rc == 0 && (file->n_extent > 0 || file->end > inode.size ||
-                    file->n_hole > 0 || file->sets_size)) {
+    if (rc == 0 &&
+        (file->n_extent > 0 || file->end > inode.size || file->n_hole > 0 ||
+         file->sets_size || file->n_preallocated > 0)) {
         is_rewritten = inode.size > 0 && !is_move(file);
         rc = write_data(apply, op, file, &inode);
     }

@@ -2,11 +2,13 @@
 #include "storaged/meta/apply/apply_file.h"
 
 #include <errno.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "common/op_flags.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
+#include "storaged/meta/db/meta_prealloc.h"
 #include "storaged/meta/db/meta_rewrite.h"
 
 void apply_file_touch(const struct apply *apply, struct meta_inode *inode)
@@ -31,8 +33,12 @@ int apply_file_insert(struct apply *apply,
                       struct meta_inode *inode,
                       const struct meta_extent *extent)
 {
+    int rc = meta_extent_insert(apply->db, inode->ino, extent);
+
     inode->allocated += extent->length;
-    return meta_extent_insert(apply->db, inode->ino, extent);
+    return rc != 0 ? rc
+                   : meta_prealloc_note_extent(apply->db, inode, extent->offset,
+                                               extent->offset + extent->length);
 }
 
 int apply_file_finish(struct apply *apply, const struct meta_inode *inode)
@@ -63,7 +69,7 @@ bool apply_file_is_void_truncation(const struct apply *apply,
 static int check_allocate(const Gabion__Allocate *op,
                           const struct meta_inode *inode)
 {
-    if (op->how < ALLOCATE_EXTEND || op->how > ALLOCATE_ZERO_EXTEND ||
+    if (op->how < ALLOCATE_EXTEND || op->how > ALLOCATE_KEEP ||
         op->length == 0) {
         return -EINVAL;
     }
@@ -75,6 +81,8 @@ static int check_allocate(const Gabion__Allocate *op,
 
 int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
 {
+    bool extends =
+        op->how == ALLOCATE_EXTEND || op->how == ALLOCATE_ZERO_EXTEND;
     uint64_t end = op->offset + op->length;
     struct meta_inode inode;
     int rc = apply_get_mutable(apply, op->ino, &inode);
@@ -85,16 +93,22 @@ int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
     if (rc == 0) {
         rc = apply_check_no_appends(apply, inode.ino);
     }
-    if (rc == 0 && op->how != ALLOCATE_EXTEND) {
+    if (rc == 0 && op->how != ALLOCATE_EXTEND && op->how != ALLOCATE_KEEP) {
         rc = apply_file_punch(apply, &inode, op->offset, end);
-    } else if (rc == 0 && end <= inode.size) {
+    } else if (rc == 0 && (!extends || end <= inode.size)) {
         rc = meta_extra_keep_version(apply->db, inode.ino, 1);
+    }
+    /* As on ext4, a punched hole ends with the file. */
+    if (rc == 0) {
+        rc = op->how == ALLOCATE_PUNCH
+                 ? meta_prealloc_remove(apply->db, &inode, op->offset,
+                                        MIN(end, inode.size))
+                 : meta_prealloc_add(apply->db, &inode, op->offset, end);
     }
     if (rc != 0) {
         return rc;
     }
-    if ((op->how == ALLOCATE_EXTEND || op->how == ALLOCATE_ZERO_EXTEND) &&
-        end > inode.size) {
+    if (extends && end > inode.size) {
         inode.size = end;
     }
     apply_file_touch(apply, &inode);

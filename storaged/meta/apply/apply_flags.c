@@ -123,7 +123,8 @@ static bool serves_append(const Gabion__Op *op)
     const ProtobufCBinaryData capability = wire_text("security.capability");
 
     if (op->body_case == GABION__OP__BODY_ALLOCATE) {
-        return op->allocate->how == ALLOCATE_EXTEND;
+        return op->allocate->how == ALLOCATE_EXTEND ||
+               op->allocate->how == ALLOCATE_KEEP;
     }
     return op->body_case == GABION__OP__BODY_REMOVE_XATTR &&
            name_order_compare(&op->remove_xattr->name, &capability) == 0;

@@ -117,6 +117,9 @@ static uint32_t level_of_commit(const Gabion__CommitWrites *op)
 {
     uint32_t level = level_of_content(op);
 
+    for (size_t i = 0; i < op->n_file; i++) {
+        level = op->file[i]->n_preallocated > 0 ? FEATURE_LEVEL_NARROW : level;
+    }
     return level != FEATURE_LEVEL_BASE
                ? level
                : whole_files_if(has_cuts(op) || has_compressed(op));

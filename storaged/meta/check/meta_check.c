@@ -289,6 +289,16 @@ static const char *const trash_rules[] = {
     " WHERE (n, size) <> (SELECT count(*), coalesce(sum(size), 0) FROM trash)",
 };
 
+/* The additional rules from FEATURE_LEVEL_NARROW on: see meta_prealloc.h. */
+static const char *const prealloc_rules[] = {
+    "SELECT printf('inode %d: mode %o, %d unwritten bytes, and a list of"
+    " preallocated ranges of %d bytes', ino, mode, unwritten,"
+    " length(preallocated))"
+    " FROM inode"
+    " WHERE iif(preallocated IS NULL, unwritten IS NOT NULL, unwritten < 0"
+    " OR length(preallocated) % 16 <> 0 OR NOT " META_IS_REGULAR("mode") ")",
+};
+
 /* The additional rules from FEATURE_LEVEL_HOLDS on. */
 static const char *const hold_rules[] = {
     LIVE_RULE("(SELECT session, serial, length FROM extent UNION ALL"
@@ -483,6 +493,10 @@ static int run_rules(struct check *check)
     }
     if (rc == 0 && level >= FEATURE_LEVEL_HISTORY) {
         rc = run_history_rules(check);
+    }
+    if (rc == 0 && level >= FEATURE_LEVEL_NARROW) {
+        rc = run_list(check, prealloc_rules,
+                      sizeof prealloc_rules / sizeof prealloc_rules[0]);
     }
     return rc;
 }

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_prealloc.h"
 
 static bool has_cuts(const struct meta_db *db)
 {
@@ -132,7 +133,8 @@ int meta_cut_clear(struct meta_db *db,
 
     to = MIN(to, MAX(inode->size, cut_end)); /* C2 */
     if (rc == 0 && inode->allocated > 0 && from < to) {
-        rc = meta_extent_trim(db, inode->ino, from, to, &bytes);
+        rc = meta_prealloc_note_trim(db, inode, from, to);
+        rc = rc != 0 ? rc : meta_extent_trim(db, inode->ino, from, to, &bytes);
     }
     if (bytes > inode->allocated) {
         return -EBADMSG;

@@ -8,7 +8,8 @@
  *   counter                one row: struct meta_counters
  *   inode(ino, ...)        one row per inode, unlinked ones included; lease:
  *                          the session with an exclusive lease on a directory,
- *                          with a partial index of the leased inodes
+ *                          with a partial index of the leased inodes;
+ *                          unwritten, preallocated: see meta_prealloc.h
  *   dentry(parent, name)   names; an index by (parent, cookie) for readdir
  *   symlink(ino), xattr(ino, name), xattr_value(ino, name): see meta_xattr.h
  *   inode_extra(ino)       annotation, content version and draft state, from

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_prealloc.h"
 
 #define ALL_COLUMNS (META_INODE_N_COLUMNS + META_INODE_N_MARK_COLUMNS)
 
@@ -47,10 +48,10 @@ void meta_inode_from_row(struct sqlite3_stmt *row,
                          int first,
                          struct meta_inode *ret_inode)
 {
-    int n = MIN(sqlite3_column_count(row) - first, META_INODE_BIRTH_COLUMN + 1);
-    int64_t c[META_INODE_BIRTH_COLUMN + 1] = { 0 };
+    int n = sqlite3_column_count(row) - first;
+    int64_t c[META_INODE_PREALLOCATED_COLUMN] = { 0 };
 
-    for (int i = 0; i < n; i++) {
+    for (int i = 0; i < MIN(n, META_INODE_PREALLOCATED_COLUMN); i++) {
         c[i] = sqlite3_column_int64(row, first + i);
     }
     *ret_inode = (struct meta_inode){
@@ -64,6 +65,7 @@ void meta_inode_from_row(struct sqlite3_stmt *row,
         .rdev = (uint64_t)c[5],
         .size = (uint64_t)c[6],
         .allocated = (uint64_t)c[7],
+        .unwritten = (uint64_t)c[META_INODE_UNWRITTEN_COLUMN],
         .atime_ns = c[8],
         .mtime_ns = c[9],
         .ctime_ns = c[10],
@@ -79,6 +81,13 @@ void meta_inode_from_row(struct sqlite3_stmt *row,
         .last_write = { (uint64_t)c[18], (uint64_t)c[19], (uint64_t)c[20] },
         .last_set = { (uint64_t)c[21], (uint64_t)c[22], (uint64_t)c[23] },
     };
+    if (n > META_INODE_PREALLOCATED_COLUMN) {
+        int column = first + META_INODE_PREALLOCATED_COLUMN;
+        const void *value = sqlite3_column_blob(row, column);
+
+        ret_inode->preallocated = meta_prealloc_span_of(
+            value, (size_t)sqlite3_column_bytes(row, column));
+    }
 }
 
 /* Bind the first columns in their order and run. */
@@ -310,7 +319,12 @@ static int write_row(struct meta_db *db, const struct meta_inode *inode)
                                   META_INODE_N_COLUMNS - 1);
 
     assert(rc != 0 || sqlite3_changes(db->writer.handle) == 1);
-    return rc;
+    return rc != 0 || inode->preallocated.to == 0
+               ? rc
+               : meta_sql_change(
+                     &db->writer,
+                     "UPDATE inode SET unwritten = ?2 WHERE ino = ?1",
+                     SQL_VALUES(inode->ino, inode->unwritten));
 }
 
 /* The change log of a move records each write, and must be the same on replicas
@@ -471,6 +485,10 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->size = inode->size;
     /* Extents in cuts still count, also beyond the size (meta_cut.h). */
     attr->allocated = MIN(inode->allocated, inode->size);
+    attr->unwritten = inode->unwritten;
+    attr->preallocated_from = inode->preallocated.from;
+    attr->preallocated_to = inode->preallocated.to;
+    attr->preallocated_has_gaps = inode->preallocated.has_gaps;
     attr->atime_ns = inode->atime_ns;
     attr->mtime_ns = inode->mtime_ns;
     attr->ctime_ns = inode->ctime_ns;

@@ -28,6 +28,17 @@ struct sqlite3_stmt;
 #define META_INODE_BIRTH_COLUMN \
     (META_INODE_N_COLUMNS + META_INODE_N_MARK_COLUMNS + 1)
 
+/* From FEATURE_LEVEL_NARROW on, those of meta_prealloc.h are the last. */
+#define META_INODE_UNWRITTEN_COLUMN    (META_INODE_BIRTH_COLUMN + 1)
+#define META_INODE_PREALLOCATED_COLUMN (META_INODE_BIRTH_COLUMN + 2)
+
+/* From the first preallocated byte of a file to the end of the last. */
+struct meta_prealloc_span {
+    uint64_t from;
+    uint64_t to;   /* 0: nothing is preallocated */
+    bool has_gaps; /* some bytes in between are not */
+};
+
 /* The last change of one kind that a client has made to an inode; all 0 if none
  * is recorded. See storaged/meta/apply/apply_late.c. */
 struct meta_change_mark {
@@ -85,6 +96,8 @@ struct meta_inode {
     };
     uint64_t size;      /* bytes; directories: entries */
     uint64_t allocated; /* bytes covered by extents */
+    uint64_t unwritten; /* see meta_prealloc.h */
+    struct meta_prealloc_span preallocated;
     int64_t atime_ns;
     int64_t mtime_ns;
     int64_t ctime_ns;
@@ -126,8 +139,8 @@ MUST_CHECK int meta_inode_get(struct meta_db *db,
 MUST_CHECK int meta_inode_insert(struct meta_db *db,
                                  const struct meta_inode *inode);
 
-/* Write all fields except the birth time and the lease, which
- * meta_inode_lease() changes. */
+/* Write all fields except the birth time, the preallocated ranges and the
+ * lease, which have functions of their own. */
 MUST_CHECK int meta_inode_put(struct meta_db *db,
                               const struct meta_inode *inode);
 MUST_CHECK int meta_inode_lease(struct meta_db *db,

@@ -107,6 +107,8 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         /* No existing object is narrow, so this needs no space now. */
     "CREATE INDEX object_narrow ON object(session, serial, size, live, unit)"
     " WHERE " META_IS_NARROW ";"
+    "ALTER TABLE inode ADD COLUMN unwritten;"
+    "ALTER TABLE inode ADD COLUMN preallocated;"
     "UPDATE meta SET value = 15 WHERE key = 'format';",
 };
 

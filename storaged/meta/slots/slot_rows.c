@@ -164,16 +164,18 @@ static size_t n_counted(const Gabion__SlotRow *row)
     }
 }
 
-/* The columns of an inode's row at feature levels 3 and 4, which lack `birth`.
- * 0 for any other row. */
-static size_t n_without_birth(const Gabion__SlotRow *row)
+/* Whether it is the row of an inode at one of the feature levels from 3 on.
+ * Level 5 adds `birth`, and level 6 the preallocated ranges. */
+static bool is_inode_row(const Gabion__SlotRow *row)
 {
-    static const size_t n_columns[SLOT_TABLES] = {
-        [SLOT_TABLE_INODE] = META_INODE_BIRTH_COLUMN,
-        [SLOT_TABLE_OLD_INODE] = 18,
-    };
+    size_t n = row->is_removal ? 0 : strlen(row->types);
 
-    return row->is_removal ? 0 : n_columns[row->table];
+    if (row->table == SLOT_TABLE_OLD_INODE) {
+        return n == 18 || n == 19;
+    }
+    return row->table == SLOT_TABLE_INODE &&
+           (n == META_INODE_BIRTH_COLUMN || n == META_INODE_UNWRITTEN_COLUMN ||
+            n == META_INODE_PREALLOCATED_COLUMN + 1);
 }
 
 /* Whether the row lacks the columns that a feature level has added: `born` and
@@ -218,11 +220,10 @@ static int check_row(struct slot_tables *tables,
         return rc;
     }
     if (n > n_wanted) {
-        return row->table == SLOT_TABLE_TRASH || n == n_without_birth(row) + 1
-                   ? -EAGAIN
-                   : -EINVAL;
+        return row->table == SLOT_TABLE_TRASH || is_inode_row(row) ? -EAGAIN
+                                                                   : -EINVAL;
     }
-    return is_of_lower_level(row) || n == n_without_birth(row) ? 0 : -EINVAL;
+    return is_of_lower_level(row) || is_inode_row(row) ? 0 : -EINVAL;
 }
 
 /* Add another shard's object to the tally, unless it is live here. Errors:

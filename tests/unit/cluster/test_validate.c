@@ -328,7 +328,7 @@ BREAK(allocate_nothing, f->allocate.length = 0)
 BREAK(allocate_far, f->allocate.offset = 1)
 BREAK(allocate_wraps, f->allocate.offset = UINT64_MAX)
 BREAK(allocate_how_0, f->allocate.how = 0)
-BREAK(allocate_how_5, f->allocate.how = 5)
+BREAK(allocate_how_6, f->allocate.how = 6)
 BREAK(clone_source, f->clone.source = 0)
 BREAK(clone_ino, f->clone.ino = 0)
 BREAK(clone_nothing, f->clone.length = 0)
@@ -477,7 +477,7 @@ static const struct {
     { GABION__OP__BODY_ALLOCATE, allocate_far },
     { GABION__OP__BODY_ALLOCATE, allocate_wraps },
     { GABION__OP__BODY_ALLOCATE, allocate_how_0 },
-    { GABION__OP__BODY_ALLOCATE, allocate_how_5 },
+    { GABION__OP__BODY_ALLOCATE, allocate_how_6 },
     { GABION__OP__BODY_CLONE, clone_source },
     { GABION__OP__BODY_CLONE, clone_ino },
     { GABION__OP__BODY_CLONE, clone_nothing },

@@ -176,7 +176,8 @@ START_TEST(allocate_refuses)
         meta_fixture_create(&f, ROOT, "fifo", S_IFIFO | 0600, &fifo), 0);
     ck_assert_int_eq(meta_fixture_allocate(&f, ino, 0, 0, 1), EINVAL);
     ck_assert_int_eq(meta_fixture_allocate(&f, ino, 0, 1, 0), EINVAL);
-    ck_assert_int_eq(meta_fixture_allocate(&f, ino, 0, 1, 5), EINVAL);
+    ck_assert_int_eq(meta_fixture_allocate(&f, ino, 0, 1, 5), EOPNOTSUPP);
+    ck_assert_int_eq(meta_fixture_allocate(&f, ino, 0, 1, 6), EINVAL);
     ck_assert_int_eq(meta_fixture_allocate(&f, ino, INT64_MAX, 1, 1), EFBIG);
     ck_assert_int_eq(meta_fixture_allocate(&f, ino, 1, UINT64_MAX, 2), EFBIG);
     ck_assert_int_eq(meta_fixture_allocate(&f, ROOT, 0, 1, 1), EISDIR);
