@@ -78,6 +78,10 @@ struct fs_cache_mode {
  * the cache can still have shared mappings. */
 struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached);
 
+/* The thread has opened the file, or reads pages through it, so it may be the
+ * one that maps it. Call after fs_cache_open(). `thread` may be 0. */
+void fs_cache_note_thread(struct fs_file *file, uint32_t thread);
+
 /* The cache is bypassed for the file, whatever fs_cache_open() has returned. */
 void fs_cache_bypass(struct fs_file *file);
 
@@ -107,12 +111,18 @@ typedef void fs_attr_cb(void *context, int rc, const struct fs_attr *attr);
 void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context);
 
 /* fs_getattr() for any other purpose, which may be to rewind a directory:
- * `done` is called once a stale listing is gone. */
+ * `done` is called once a stale listing is gone, or the pages of a mapped file
+ * have been written back. */
 void fs_cache_stat(struct client *client,
                    uint32_t thread,
                    uint64_t ino,
                    fs_attr_cb *done,
                    void *context);
+
+/* Whether a mapping may have put data into what fs_seek() has reported as a
+ * hole at `offset`. The result then holds only after fs_cache_write_mapped().
+ */
+bool fs_cache_may_be_dirty(struct fs_file *file, uint64_t offset);
 
 /* Call `done` once pages that were dirtied through mappings have been written
  * back. Another thread gets a copy of the `size` bytes at `argument`. */

@@ -29,6 +29,11 @@ struct extent {
 struct file_attr {
     uint64_t size;
     uint64_t allocated; /* bytes covered by extents */
+    uint64_t unwritten; /* this and the next three are as in Attr */
+    uint64_t preallocated_from;
+    uint64_t preallocated_to;
+    bool preallocated_has_gaps;
+    bool is_space_estimated TRANSIENT; /* see file_overlay_attr() */
     int64_t mtime_ns SAVED_AS(mtime_ns);
     int64_t ctime_ns CACHED;
     uint64_t data_version; /* changes whenever the data changes */
@@ -77,9 +82,10 @@ struct file_write {
     size_t n_extents;
     uint64_t end;   /* the file is at least this long afterwards */
     bool sets_size; /* it is exactly that long */
-    const struct extent_map *holes; /* punched first; may be NULL */
-    int64_t mtime_ns;               /* 0: unchanged */
-    struct file_set set;            /* except mtime and ctime */
+    const struct extent_map *holes;        /* punched first; may be NULL */
+    const struct extent_map *preallocated; /* added last; may be NULL */
+    int64_t mtime_ns;                      /* 0: unchanged */
+    struct file_set set;                   /* except mtime and ctime */
     struct file_basis basis;
     bool is_encrypted; /* inline data must be encrypted */
     bool is_open;      /* as in FileWrite */

@@ -15,7 +15,8 @@ bool pending_is_empty(const struct pending *pending)
 {
     return pending->map.count == 0 && pending->small == NULL &&
            pending->n_objects == 0 && pending->end == 0 &&
-           pending->set.valid == 0 && !pending_has_cuts(pending);
+           pending->set.valid == 0 && !pending_has_cuts(pending) &&
+           pending->preallocated.count == 0;
 }
 
 void pending_clear(struct pending *pending)
@@ -31,6 +32,7 @@ void pending_clear(struct pending *pending)
 void pending_discard(struct pending *pending)
 {
     extent_map_clear(&pending->holes);
+    extent_map_clear(&pending->preallocated);
     extent_map_clear(&pending->map);
     source_unref(pending->small);
     *pending = (struct pending){ .objects = pending->objects,
@@ -199,8 +201,11 @@ int pending_add_object(struct pending *pending, struct log_object *object)
 
 int pending_drop_range(struct pending *pending, uint64_t from, uint64_t to)
 {
-    int rc = extent_map_cut(&pending->map, from, to - from);
+    int rc = extent_map_cut(&pending->preallocated, from, to - from);
 
+    if (rc == 0) {
+        rc = extent_map_cut(&pending->map, from, to - from);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -221,6 +226,16 @@ bool pending_has_cuts(const struct pending *pending)
     return pending->sets_size || pending->holes.count > 0;
 }
 
+uint64_t pending_preallocated_end(const struct pending *pending)
+{
+    uint64_t end = 0;
+
+    EXTENT_MAP_FOR_EACH (range, &pending->preallocated) {
+        end = map_extent_end(&range);
+    }
+    return end;
+}
+
 uint64_t pending_file_size(const struct pending *pending, uint64_t older_size)
 {
     return pending->sets_size ? pending->end : MAX(older_size, pending->end);
@@ -237,7 +252,8 @@ uint64_t pending_hidden_bytes(const struct pending *pending, uint64_t size)
     return bytes;
 }
 
-/* Apply the cuts of `pending` to `older`, and take over those of `older`. */
+/* Apply the cuts of `pending` to `older`, and take over the cuts and
+ * preallocations of `older`. */
 static int merge_cuts(struct pending *pending, struct pending *older)
 {
     struct map_extent hole = { .length = 0 };
@@ -249,6 +265,9 @@ static int merge_cuts(struct pending *pending, struct pending *older)
     }
     pending->end = pending_file_size(pending, older->end);
     pending->sets_size = pending->sets_size || older->sets_size;
+    if (rc == 0) {
+        rc = extent_map_overlay(&pending->preallocated, &older->preallocated);
+    }
     return rc != 0 ? rc : extent_map_overlay(&pending->holes, &older->holes);
 }
 

@@ -29,6 +29,7 @@ struct pending {
     uint64_t end;             /* minimum file size; 0: no constraint */
     bool sets_size;           /* truncated: the size is exactly `end` */
     struct extent_map holes SAVED_AS(piece); /* where older data is removed */
+    struct extent_map preallocated SAVED_AS(piece); /* by fallocate(2) */
     int64_t mtime_ns;    /* of the last write or later setattr; 0: unchanged */
     struct file_set set; /* its mtime is kept in mtime_ns */
     struct file_basis basis; /* used if some of the data is late */
@@ -84,13 +85,16 @@ void pending_drop_small(struct pending *pending);
 MUST_CHECK int pending_add_object(struct pending *pending,
                                   struct log_object *object);
 
-/* Drop the pending data in [from, to), to punch a hole or, if `to` is
- * UINT64_MAX, to truncate. Errors: -ENOMEM nothing has changed */
+/* Drop the pending data and preallocation in [from, to), to punch a hole or, if
+ * `to` is UINT64_MAX, to truncate. Errors: -ENOMEM the data is unchanged */
 MUST_CHECK int pending_drop_range(struct pending *pending,
                                   uint64_t from,
                                   uint64_t to);
 
 bool pending_has_cuts(const struct pending *pending);
+
+/* The end of the last range that it preallocates, or 0. */
+uint64_t pending_preallocated_end(const struct pending *pending);
 
 /* The file's size with this generation, if it is `older_size` without. */
 uint64_t pending_file_size(const struct pending *pending, uint64_t older_size);

@@ -193,6 +193,7 @@ void file_revalidate(struct file *file, const struct file_attr *attr)
     }
     file->view.attr.attr_version =
         MAX(file->view.attr.attr_version, attr->attr_version);
+    file->view.attr.ctime_ns = MAX(file->view.attr.ctime_ns, attr->ctime_ns);
     /* During a flush the new version may be that flush's own. The flush then
      * updates the layout, unless it is needed earlier. */
     if (!file_is_flushing(file)) {

@@ -235,8 +235,16 @@ bool file_may_be_overtaken(struct file *file);
 MUST_CHECK int file_drop_overtaken(struct file *file, bool waits_for_nodes);
 
 /* Apply pending writes to the shard's attributes, giving the size, allocated
- * bytes and mtime that applications on this mount must see. */
+ * bytes and mtime that applications on this mount must see. The sum of
+ * `allocated` and `unwritten` is the file's space, which a commit does not
+ * change, unless `is_space_estimated` is set. Needs no RPC. */
 void file_overlay_attr(struct file *file, struct file_attr *attr);
+
+/* Count that space exactly. This may load the layout. It commits the file if
+ * changes are pending between its preallocated ranges.
+ * Errors: -EAGAIN the file keeps changing; -ERR_NEEDS_SHARD it cannot be
+ * committed now; those of file_read() and file_flush() */
+MUST_CHECK int file_count_space(struct file *file, uint64_t *ret_space);
 
 /* Load the first page of the file's layout, including inline data, unless some
  * page is cached. `*ret_fetched` is set if none was; `*ret_version` is the data
@@ -423,6 +431,7 @@ uint64_t file_store_expected_max(struct file_store *store);
  * pending like written data, and are committed with it. */
 
 /* As file_truncate() and file_allocate(). The shard must have feature level 2.
+ * From level 6, all modes but ALLOCATE_PUNCH preallocate their range.
  * Errors: -ERR_NEEDS_SHARD the file's size is not known, the change cannot be
  * promised, or it should free space at once; -EINVAL; those of file_write() */
 MUST_CHECK int file_defer_truncate(struct file *file, uint64_t size);

@@ -8,12 +8,17 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/feature.h"
+
 #include "client/api/call_step.h"
 #include "client/file/file_impl.h"
 #include "client/meta/borrow.h"
 
 /* Number of pending holes at which a file is committed. */
 #define HOLES_MAX 4096u
+
+/* The same for preallocated ranges, of which the shard keeps this many. */
+#define PREALLOCATED_MAX 256u
 
 /* A cut that may free more bytes than this is not deferred. */
 #define FREED_MAX ((uint64_t)16 << 20)
@@ -38,19 +43,22 @@ static int changed_locked(struct file *file,
     }
     file_view_cut(&file->view, from, to, attr);
     file_set_base_locked(file);
-    file_record_cut_locked(file, from, to, 0);
+    file_record_cut_locked(file, from, to, 0, 0);
     return rc;
 }
 
-/* The shard must see the pending cuts before a later one. flush_lock is held.
- */
+/* The shard must see the pending cuts before a later one. What a cut does to
+ * preallocated ranges depends on the size, so it must also see the data of a
+ * file that has some. flush_lock is held. */
 static int prepare_change_held(struct file *file)
 {
     int rc = file_resolve_held(file);
     bool has_cuts;
 
     (void)pthread_mutex_lock(&file->lock);
-    has_cuts = pending_has_cuts(&file->active);
+    has_cuts =
+        pending_has_cuts(&file->active) ||
+        (file_is_dirty(file) && file_view_preallocated_end(&file->view) > 0);
     (void)pthread_mutex_unlock(&file->lock);
     return rc == 0 && has_cuts
                ? file_flush_held(file, HOW_COMMIT, LOG_WAIT_FULL).error
@@ -69,6 +77,7 @@ static void check_step_held(const struct file *file)
 static void drop_cuts(struct pending *pending)
 {
     extent_map_clear(&pending->holes);
+    extent_map_clear(&pending->preallocated);
     pending->sets_size = false;
     pending->set.valid &= ~(uint32_t)SET_ATTR_MTIME;
 }
@@ -106,10 +115,15 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
     return rc;
 }
 
+static bool removes_data(unsigned how)
+{
+    return how != ALLOCATE_EXTEND && how != ALLOCATE_KEEP;
+}
+
 /* Errors: -EINVAL, -EFBIG */
 static int check_allocate(uint64_t offset, uint64_t length, unsigned how)
 {
-    if (length == 0 || how < ALLOCATE_EXTEND || how > ALLOCATE_ZERO_EXTEND) {
+    if (length == 0 || how < ALLOCATE_EXTEND || how > ALLOCATE_KEEP) {
         return -EINVAL;
     }
     return offset > FILE_SIZE_MAX || length > FILE_SIZE_MAX - offset ? -EFBIG
@@ -139,9 +153,8 @@ int file_allocate(struct file *file,
     }
     if (rc == 0) {
         LOCK_GUARD(&file->lock);
-        rc = changed_locked(file, offset,
-                            how == ALLOCATE_EXTEND ? offset : offset + length,
-                            &attr);
+        rc = changed_locked(
+            file, offset, removes_data(how) ? offset + length : offset, &attr);
         if (file->active.mtime_ns != 0) {
             pending_touch(&file->active, file_view_ctime(&file->view));
         }
@@ -154,15 +167,34 @@ int file_allocate(struct file *file,
 
 /* A truncation or allocation. */
 struct cut {
-    uint64_t from; /* the data in from..to-1 is removed */
-    uint64_t to;   /* UINT64_MAX: the file is truncated */
-    uint64_t size; /* the file is at least this long afterwards */
+    uint64_t from;             /* the data in from..to-1 is removed */
+    uint64_t to;               /* UINT64_MAX: the file is truncated */
+    uint64_t size;             /* the file is at least this long afterwards */
+    uint64_t preallocated_end; /* of a range that begins at `from`; 0: none */
+    bool is_punch;
 };
 
-/* The end of the data beneath `active`, at most. */
+/* The end of the data and the preallocated ranges beneath `active`, at most. */
 static uint64_t older_end_locked(const struct file *file)
 {
-    return MAX(file->view.attr.size, file->flushing.end);
+    uint64_t flushing_end = pending_preallocated_end(&file->flushing);
+
+    return MAX(MAX(file->view.attr.size, file->view.attr.preallocated_to),
+               MAX(file->flushing.end, flushing_end));
+}
+
+/* As on ext4, what is preallocated beyond the end of the file stays when a hole
+ * is punched, and when a truncation makes the file longer. */
+static struct cut spare_preallocated_locked(const struct file *file,
+                                            struct cut cut)
+{
+    uint64_t size = file_view_size(&file->view);
+
+    if (file_view_preallocated_end(&file->view) > size &&
+        (cut.is_punch || (cut.to == UINT64_MAX && cut.from > size))) {
+        cut.to = MAX(cut.from, MIN(cut.to, size));
+    }
+    return cut;
 }
 
 /* Whether the cut removes older data that is not hidden yet. */
@@ -182,11 +214,14 @@ static bool hides_more_locked(const struct file *file, const struct cut *cut)
 static bool must_flush_first(struct file *file, const struct cut *cut)
 {
     LOCK_GUARD(&file->lock);
-    return file_is_dirty(file) && hides_more_locked(file, cut) &&
-           !file->store->is_failing &&
-           (file->order.since <
-                session_last_deferred(file->store->config.session) ||
-            file->active.holes.count >= HOLES_MAX);
+    if (!file_is_dirty(file) || file->store->is_failing) {
+        return false;
+    }
+    return file->active.preallocated.count >= PREALLOCATED_MAX ||
+           (hides_more_locked(file, cut) &&
+            (file->order.since <
+                 session_last_deferred(file->store->config.session) ||
+             file->active.holes.count >= HOLES_MAX));
 }
 
 /* A deferred cut frees its space only with the data written after it, which may
@@ -236,6 +271,10 @@ static int cut_locked(struct file *file, const struct cut *cut)
     if (rc == 0 && cut->from < hidden_end) {
         rc = extent_map_add(&active->holes, cut->from, hidden_end);
     }
+    if (rc == 0) {
+        rc = extent_map_add(&active->preallocated, cut->from,
+                            cut->preallocated_end);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -257,22 +296,24 @@ static int cut_locked(struct file *file, const struct cut *cut)
     active->set.valid |= SET_ATTR_MTIME;
     file_note_change_locked(file, cut->from);
     file_leave_dirty_locked(file);
-    file_record_cut_locked(file, cut->from, cut->to, hidden_end);
+    file_record_cut_locked(file, cut->from, cut->to, hidden_end,
+                           cut->preallocated_end);
     return 0;
 }
 
-static int defer_cut(struct file *file, const struct cut *cut)
+static int defer_cut(struct file *file, struct cut cut)
 {
-    int rc = must_flush_first(file, cut) ? file_flush_keep_errors(file) : 0;
+    int rc = must_flush_first(file, &cut) ? file_flush_keep_errors(file) : 0;
 
     rc = rc != 0 ? rc : file_order_promise(file);
     LOCK_GUARD(&file->lock);
     if (rc != 0 || file->is_fenced) {
         return rc != 0 ? rc : -EIO;
     }
-    return file_view_has_attr(&file->view) && !is_urgent_locked(file, cut) &&
-                   can_promise_locked(file, cut)
-               ? cut_locked(file, cut)
+    cut = spare_preallocated_locked(file, cut);
+    return file_view_has_attr(&file->view) && !is_urgent_locked(file, &cut) &&
+                   can_promise_locked(file, &cut)
+               ? cut_locked(file, &cut)
                : -ERR_NEEDS_SHARD;
 }
 
@@ -280,7 +321,7 @@ int file_defer_truncate(struct file *file, uint64_t size)
 {
     const struct cut cut = { .from = size, .to = UINT64_MAX, .size = size };
 
-    return size <= FILE_SIZE_MAX ? defer_cut(file, &cut) : -EFBIG;
+    return size <= FILE_SIZE_MAX ? defer_cut(file, cut) : -EFBIG;
 }
 
 int file_defer_allocate(struct file *file,
@@ -289,14 +330,20 @@ int file_defer_allocate(struct file *file,
                         unsigned how)
 {
     bool extends = how == ALLOCATE_EXTEND || how == ALLOCATE_ZERO_EXTEND;
+    bool preallocates =
+        how != ALLOCATE_PUNCH &&
+        session_feature_level(file->store->config.session, file_shard(file)) >=
+            FEATURE_LEVEL_NARROW;
     const struct cut cut = {
         .from = offset,
-        .to = how == ALLOCATE_EXTEND ? offset : offset + length,
+        .to = removes_data(how) ? offset + length : offset,
         .size = extends ? offset + length : 0,
+        .preallocated_end = preallocates ? offset + length : 0,
+        .is_punch = how == ALLOCATE_PUNCH,
     };
     int rc = check_allocate(offset, length, how);
 
-    return rc != 0 ? rc : defer_cut(file, &cut);
+    return rc != 0 ? rc : defer_cut(file, cut);
 }
 
 /* -------------------------------------------------------------------- clone */

@@ -59,7 +59,8 @@
 struct flush_load file_add_load(struct file *file, struct flush_load sum)
 {
     LOCK_GUARD(&file->lock);
-    sum.n_extents += file->active.map.count + file->active.holes.count + 1;
+    sum.n_extents += file->active.map.count + file->active.holes.count +
+                     file->active.preallocated.count + 1;
     sum.inline_size += file->active.small_size;
     if (file->active.n_objects > 0 &&
         MAX(file->syncs_until_ms, file->urgent_until_ms) > clock_mono_ms()) {

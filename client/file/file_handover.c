@@ -29,7 +29,7 @@ DEFINE_ORDER(by_position, Gabion__SavedPiece *, p, (*p)->ino, (*p)->index);
 /* `written` maps ranges of the file to the addresses of their bytes. */
 static int replay_piece(const Gabion__SavedPiece *piece,
                         struct extent_map *written,
-                        struct extent_map *holes)
+                        struct pending *pending)
 {
     const struct map_extent extent = { .offset = piece->offset,
                                        .length = piece->data.len,
@@ -41,10 +41,19 @@ static int replay_piece(const Gabion__SavedPiece *piece,
         return extent_map_put(written, &extent);
     }
     if (piece->offset < piece->cut_end) {
-        rc = extent_map_cut(written, piece->offset,
-                            piece->cut_end - piece->offset);
+        uint64_t length = piece->cut_end - piece->offset;
+
+        rc = extent_map_cut(written, piece->offset, length);
+        rc = rc != 0 ? rc
+                     : extent_map_cut(&pending->preallocated, piece->offset,
+                                      length);
     }
-    return rc != 0 ? rc : extent_map_add(holes, piece->offset, piece->hole_end);
+    if (rc == 0) {
+        rc = extent_map_add(&pending->holes, piece->offset, piece->hole_end);
+    }
+    return rc != 0 ? rc
+                   : extent_map_add(&pending->preallocated, piece->offset,
+                                    piece->preallocated_end);
 }
 
 /* Replay the pieces from recorded.end up to `end`. */
@@ -61,7 +70,7 @@ static int replay_pieces(const Gabion__SavedMount *saved,
         Gabion__SavedPiece *const *piece =
             SEARCH(saved->piece, saved->n_piece, by_position, &key);
 
-        rc = piece != NULL ? replay_piece(*piece, written, &file->active.holes)
+        rc = piece != NULL ? replay_piece(*piece, written, &file->active)
                            : -EBADMSG;
     }
     return rc;
@@ -228,12 +237,17 @@ static int load_data(const struct loading *loading,
                      struct file *file,
                      const Gabion__SavedFile *saved)
 {
-    const struct file_attr attr = { .size = saved->size,
-                                    .allocated = saved->allocated,
-                                    .mtime_ns = saved->basis->mtime_ns,
-                                    .data_version = saved->data_version,
-                                    .attr_version =
-                                        saved->basis->attr_version };
+    const struct file_attr attr = {
+        .size = saved->size,
+        .allocated = saved->allocated,
+        .unwritten = saved->unwritten,
+        .preallocated_from = saved->preallocated_from,
+        .preallocated_to = saved->preallocated_to,
+        .preallocated_has_gaps = saved->preallocated_has_gaps,
+        .mtime_ns = saved->basis->mtime_ns,
+        .data_version = saved->data_version,
+        .attr_version = saved->basis->attr_version
+    };
     int rc = 0;
 
     LOCK_GUARD(&file->lock);

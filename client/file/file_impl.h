@@ -228,7 +228,8 @@ void file_record_write_locked(struct file *file,
 void file_record_cut_locked(struct file *file,
                             uint64_t from,
                             uint64_t to,
-                            uint64_t hidden_end);
+                            uint64_t hidden_end,
+                            uint64_t preallocated_end);
 
 /* `active` has become `flushing`; `flushing` has been merged into `active`. */
 void file_record_split_locked(struct file *file);

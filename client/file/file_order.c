@@ -168,6 +168,15 @@ static uint64_t covered(const struct file_order *order)
     return MAX(order->follows, order->own);
 }
 
+/* The commit that a rename awaits precedes that rename. It must not take along
+ * a later change, whose ctime the rename would replace with an earlier one. */
+static bool may_be_awaited(const struct file_order *order)
+{
+    return order->since != OP_POSITION_NONE &&
+           session_awaiting(order->store->config.session,
+                            file_view(order->file)->ino, 0) != 0;
+}
+
 int file_order_change(struct file *file)
 {
     struct file_order *order = file_order(file);
@@ -176,7 +185,7 @@ int file_order_change(struct file *file)
     int rc = 0;
 
     if (now.shard != SESSION_NO_SHARD && now.last > covered(order) &&
-        !follow(order, &now)) {
+        (may_be_awaited(order) || !follow(order, &now))) {
         rc = session_order_flush(session);
     }
     return file_error_is_transient(rc) ? rc : 0;

@@ -100,6 +100,10 @@ static void save_members_locked(const struct file *file,
     saved->has_attr = file_view_has_attr(&file->view);
     saved->size = file->view.attr.size;
     saved->allocated = file->view.attr.allocated;
+    saved->unwritten = file->view.attr.unwritten;
+    saved->preallocated_from = file->view.attr.preallocated_from;
+    saved->preallocated_to = file->view.attr.preallocated_to;
+    saved->preallocated_has_gaps = file->view.attr.preallocated_has_gaps;
     saved->data_version = file->view.attr.data_version;
     if (file->origin != NULL) {
         saved->parent = file->origin->parent;
@@ -140,7 +144,9 @@ static void put_locked(const struct file *file,
 
 static bool needs_pieces(const struct pending *pending)
 {
-    return pending->map.count + pending->holes.count > 0;
+    return pending->map.count + pending->holes.count +
+               pending->preallocated.count >
+           0;
 }
 
 static void erase_pieces(const struct file *file, uint64_t first, uint64_t end)
@@ -215,13 +221,15 @@ void file_record_write_locked(struct file *file,
 void file_record_cut_locked(struct file *file,
                             uint64_t from,
                             uint64_t to,
-                            uint64_t hidden_end)
+                            uint64_t hidden_end,
+                            uint64_t preallocated_end)
 {
     Gabion__SavedPiece piece = GABION__SAVED_PIECE__INIT;
 
     piece.offset = from;
     piece.cut_end = to;
     piece.hole_end = hidden_end;
+    piece.preallocated_end = preallocated_end;
     add_piece_locked(file, &piece);
 }
 

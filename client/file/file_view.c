@@ -163,6 +163,14 @@ uint64_t file_view_size(const struct file_view *view)
                                file_view_has_attr(view) ? view->attr.size : 0);
 }
 
+uint64_t file_view_preallocated_end(const struct file_view *view)
+{
+    uint64_t active_end = pending_preallocated_end(view->active);
+    uint64_t flushing_end = pending_preallocated_end(view->flushing);
+
+    return MAX(view->attr.preallocated_to, MAX(active_end, flushing_end));
+}
+
 int64_t file_view_ctime(const struct file_view *view)
 {
     return MAX(view->attr.ctime_ns, view->flushing->set.ctime_ns);
@@ -171,6 +179,7 @@ int64_t file_view_ctime(const struct file_view *view)
 void file_overlay_attr(struct file *file, struct file_attr *attr)
 {
     struct file_view *view = file_view(file);
+    struct file_attr committed;
     uint64_t pending;
     uint64_t hidden;
 
@@ -180,6 +189,7 @@ void file_overlay_attr(struct file *file, struct file_attr *attr)
         view->attr.data_version > attr->data_version) {
         *attr = view->attr;
     }
+    committed = *attr;
     hidden = MAX(pending_hidden_bytes(view->active, attr->size),
                  view->flushing->is_fenced
                      ? 0
@@ -193,6 +203,7 @@ void file_overlay_attr(struct file *file, struct file_attr *attr)
         attr->allocated += pending;
         attr->allocated = MIN(attr->allocated, attr->size);
     }
+    file_view_overlay_space(view, &committed, attr);
     if (view->active->mtime_ns != 0) {
         attr->mtime_ns = view->active->mtime_ns;
     } else if (view->flushing->mtime_ns != 0) {

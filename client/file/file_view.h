@@ -73,6 +73,15 @@ static inline bool file_view_has_layout(const struct file_view *view)
  * the result covers only the pending data. */
 uint64_t file_view_size(const struct file_view *view);
 
+/* No byte from this offset on is preallocated, or about to be. */
+uint64_t file_view_preallocated_end(const struct file_view *view);
+
+/* Set the space in `attr`, which has the size and an estimate of the allocated
+ * bytes with the pending changes. See file_overlay_attr(). */
+void file_view_overlay_space(struct file_view *view,
+                             const struct file_attr *committed,
+                             struct file_attr *attr);
+
 /* The latest ctime that is known, apart from that of `active`. */
 int64_t file_view_ctime(const struct file_view *view);
 

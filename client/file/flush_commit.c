@@ -157,7 +157,7 @@ static bool build_item(struct flush *flush, struct flush_item *item)
     grows =
         !file_view_has_attr(item->view) || pending->end > item->view->attr.size;
     return item->n_extents > 0 || grows || pending->set.valid != 0 ||
-           pending_has_cuts(pending);
+           pending_has_cuts(pending) || pending->preallocated.count > 0;
 }
 
 /* ------------------------------------------------------------------ commits */
@@ -177,6 +177,7 @@ static void add_write(const struct flush *flush,
         .end = item->is_dropped ? 0 : pending->end,
         .sets_size = pending->sets_size && !item->is_dropped,
         .holes = item->is_dropped ? NULL : &pending->holes,
+        .preallocated = item->is_dropped ? NULL : &pending->preallocated,
         .mtime_ns = pending->mtime_ns,
         .set = pending->set,
         .basis = item->basis,

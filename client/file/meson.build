@@ -12,6 +12,7 @@ client_sources += files(
   'file_read.c',
   'file_record.c',
   'file_seek.c',
+  'file_space.c',
   'file_state.c',
   'file_store.c',
   'file_view.c',

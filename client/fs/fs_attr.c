@@ -8,6 +8,7 @@
 
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/inode/inode_stores.h"
 
 ino_t fs_st_ino(const struct client *client, uint64_t ino)
 {
@@ -123,21 +124,23 @@ void fs_fill_stat(const Gabion__Attr *attr, struct stat *ret_stat)
     ret_stat->st_rdev = attr->rdev;
     ret_stat->st_size = (off_t)attr->size;
     ret_stat->st_blksize = FILE_BLOCK_SIZE;
-    ret_stat->st_blocks = (blkcnt_t)((attr->allocated + 511) / 512);
+    ret_stat->st_blocks =
+        (blkcnt_t)((attr->allocated + attr->unwritten + 511) / 512);
     ret_stat->st_atim = timespec_of_ns(attr->atime_ns);
     ret_stat->st_mtim = timespec_of_ns(attr->mtime_ns);
     ret_stat->st_ctim = timespec_of_ns(attr->ctime_ns);
 }
 
-/* Apply the file's uncommitted writes and attribute changes. */
-static void overlay_pending(struct file *file, Gabion__Attr *attr)
+/* Apply the file's uncommitted writes and attribute changes. Returns whether
+ * the space is exact: see file_overlay_attr(). */
+static bool overlay_pending(struct file *file, Gabion__Attr *attr)
 {
     struct file_attr data = fs_data_attr(attr);
     struct inode_edit edit = { 0 };
     struct file_set set;
 
     if (file == NULL) {
-        return;
+        return true;
     }
     file_overlay_attr(file, &data);
     file_deferred_attr(file, &set);
@@ -146,14 +149,38 @@ static void overlay_pending(struct file *file, Gabion__Attr *attr)
     inode_edit_apply(&edit, attr);
     attr->size = data.size;
     attr->allocated = data.allocated;
+    attr->unwritten = data.unwritten;
     attr->mtime_ns = data.mtime_ns;
+    return !data.is_space_estimated;
+}
+
+/* Replace the estimate of the space. Returns false if that is impossible now.
+ */
+static bool count_space(struct file *file, Gabion__Attr *attr)
+{
+    uint64_t space;
+
+    if (file_count_space(file, &space) != 0) {
+        return false;
+    }
+    attr->allocated = MIN(attr->allocated, space);
+    attr->unwritten = space - attr->allocated;
+    return true;
+}
+
+/* A store to a mapping changes the file without a request. Reads need only the
+ * size, and must stay fast for the many files that are never mapped. */
+static bool may_change_unseen(struct inode *inode, enum attr_use use)
+{
+    return use == ATTR_FOR_READ ? inode_stores_were_likely(inode)
+                                : inode_stores_are_possible(inode);
 }
 
 void fs_attr_overlay(struct inode *inode, Gabion__Attr *attr)
 {
     struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
 
-    overlay_pending(file, attr);
+    (void)overlay_pending(file, attr);
     file_put(file);
 }
 
@@ -176,6 +203,7 @@ int fs_revalidate(struct client *client,
 void fs_fill_attr(const struct client *client,
                   struct inode *inode,
                   const Gabion__Attr *attr,
+                  enum attr_use use,
                   struct fs_attr *ret_attr)
 {
     struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
@@ -192,7 +220,13 @@ void fs_fill_attr(const struct client *client,
     if (file != NULL && file_may_be_overtaken(file)) {
         ret_attr->cache_ms = 0; /* until fs_getattr() has checked that */
     }
-    overlay_pending(file, &latest);
+    if (!overlay_pending(file, &latest) &&
+        (use != ATTR_FOR_STAT || !count_space(file, &latest))) {
+        ret_attr->cache_ms = 0;
+    }
+    if (file != NULL && may_change_unseen(inode, use)) {
+        ret_attr->cache_ms = 0;
+    }
     file_put(file);
     inode_pages_export_size(inode, &latest);
     fs_fill_stat(&latest, &ret_attr->stat);
@@ -234,7 +268,7 @@ void fs_fill_entry(const struct client *client,
     ret_entry->ino = attr->ino;
     ret_entry->generation = inode_info(inode).generation;
     ret_entry->cache_ms = name_ms > min_ms ? name_ms : min_ms;
-    fs_fill_attr(client, inode, attr, &ret_entry->attr);
+    fs_fill_attr(client, inode, attr, ATTR_INCIDENTAL, &ret_entry->attr);
 }
 
 void fs_forget(struct client *client, uint64_t ino, uint64_t n)
@@ -252,7 +286,7 @@ int fs_getattr(struct client *client, uint64_t ino, struct fs_attr *ret_attr)
         rc = fs_revalidate(client, inode, false, &attr);
     }
     if (rc == 0) {
-        fs_fill_attr(client, inode, &attr, ret_attr);
+        fs_fill_attr(client, inode, &attr, ATTR_FOR_STAT, ret_attr);
     }
     inode_put(inode);
     return fs_stale_if_missing(rc);

@@ -7,6 +7,7 @@
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
 #include "client/inode/inode_pages.h"
+#include "client/inode/inode_stores.h"
 
 /* The kernel may keep one inode per this many bytes of cache_size, which is
  * more than an inode takes here. */
@@ -78,6 +79,7 @@ struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
 {
     struct client *client = file->client;
 
+    inode_stores_note_open(file->inode);
     file->has_cache = true;
     file->bypasses_cache = must_bypass(file, can_map_uncached);
     inode_pages_open(file->inode, fs_is_read_write(file));
@@ -95,6 +97,11 @@ struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
                                    .is_valid = file->has_valid_pages };
 }
 
+void fs_cache_note_thread(struct fs_file *file, uint32_t thread)
+{
+    inode_stores_note_thread(file->inode, thread);
+}
+
 void fs_cache_bypass(struct fs_file *file)
 {
     file->bypasses_cache = true;
@@ -106,6 +113,7 @@ struct getattr_result {
     struct client *client; /* borrowed */
     struct inode *inode;   /* borrowed */
     Gabion__Attr attr;
+    enum attr_use use;
     fs_attr_cb *done;
     void *context;
 };
@@ -115,7 +123,8 @@ static void finish_getattr(const void *argument)
     const struct getattr_result *result = argument;
     struct fs_attr attr;
 
-    fs_fill_attr(result->client, result->inode, &result->attr, &attr);
+    fs_fill_attr(result->client, result->inode, &result->attr, result->use,
+                 &attr);
     result->done(result->context, 0, &attr);
 }
 
@@ -133,9 +142,9 @@ static bool is_resized(const struct getattr_result *result)
 void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context)
 {
     struct client *client = file->client;
-    struct getattr_result result = { .client = client,
-                                     .done = done,
-                                     .context = context };
+    struct getattr_result result = {
+        .client = client, .use = ATTR_FOR_READ, .done = done, .context = context
+    };
     int rc = fs_check_handle(file);
 
     if (rc == 0) { /* the file may be closed as soon as `done` is called */
@@ -160,15 +169,31 @@ void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context)
     inode_put(result.inode);
 }
 
+/* Pages that mappings have changed would alter the times and st_blocks later.
+ * GNU tar takes a file without blocks for one hole, and does not read it. */
+static bool must_write_mapped(const struct getattr_result *result,
+                              uint32_t thread)
+{
+    Gabion__Attr attr = result->attr;
+
+    if (!inode_stores_are_possible(result->inode)) {
+        return false;
+    }
+    fs_attr_overlay(result->inode, &attr);
+    return inode_stores_are_likely(result->inode, thread,
+                                   fs_st_ino(result->client, attr.ino)) ||
+           (attr.size > 0 && attr.allocated + attr.unwritten == 0);
+}
+
 void fs_cache_stat(struct client *client,
                    uint32_t thread,
                    uint64_t ino,
                    fs_attr_cb *done,
                    void *context)
 {
-    struct getattr_result result = { .client = client,
-                                     .done = done,
-                                     .context = context };
+    struct getattr_result result = {
+        .client = client, .use = ATTR_FOR_STAT, .done = done, .context = context
+    };
     int rc = inode_get(client->inodes, ino, &result.inode);
 
     if (rc == 0) {
@@ -181,6 +206,9 @@ void fs_cache_stat(struct client *client,
     } else if (S_ISDIR(result.attr.mode) &&
                inode_info(result.inode).n_open > 0) {
         inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
+    } else if (must_write_mapped(&result, thread)) {
+        fs_cache_write_mapped(client, ino, finish_getattr, &result,
+                              sizeof result);
     } else {
         finish_getattr(&result);
     }
@@ -337,6 +365,7 @@ int fs_cache_write(const struct fs_caller *caller,
     }
     if (io->is_cached && !io->is_writeback) {
         inode_pages_fill(file->inode, UINT64_MAX);
+        inode_stores_note_thread(file->inode, (uint32_t)caller->pid);
     }
     if (io->is_append && has_other_end(file, io)) {
         inode_pages_mark_stale(file->inode, 0);

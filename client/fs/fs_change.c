@@ -168,6 +168,12 @@ int fs_submit(struct client *client, struct fs_submission *submission)
     int rc;
 
     assert(ino != 0 && result->reply == NULL);
+    if (submission->op->now_ns == 0) {
+        submission->op->now_ns = clock_real_ns();
+    }
+    for (size_t i = 0; i < 2; i++) {
+        inode_note_edit(client->inodes, effects[i].ino, submission->op->now_ns);
+    }
     begin_effect(client, &effects[1], &(struct fs_effect){ 0 });
     begin_effect(client, &effects[0], &effects[1]);
     rc = submission->n_more == 0

@@ -157,10 +157,19 @@ MUST_CHECK int fs_revalidate(struct client *client,
                              bool waits_for_nodes,
                              Gabion__Attr *ret_attr);
 
-/* Combine `attr` with the pending local changes, for the front end. */
+/* What the front end needs attributes for. */
+enum attr_use {
+    ATTR_INCIDENTAL, /* they come with the reply to another request */
+    ATTR_FOR_READ,   /* the size, before a read from its cache */
+    ATTR_FOR_STAT,   /* programs see them, so they are worth an RPC */
+};
+
+/* Combine `attr` with the pending local changes, for the front end. It may not
+ * cache them if they could differ from those for stat(2). */
 void fs_fill_attr(const struct client *client,
                   struct inode *inode,
                   const Gabion__Attr *attr,
+                  enum attr_use use,
                   struct fs_attr *ret_attr);
 
 /* As fs_fill_attr(), for a name that a lease covers for `name_ms`. The caller

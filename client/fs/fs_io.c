@@ -2,6 +2,8 @@
 #include <linux/falloc.h>
 #include <unistd.h>
 
+#include "common/feature.h"
+
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
 #include "client/quota/quotas.h"
@@ -220,15 +222,22 @@ int fs_write(const struct fs_caller *caller,
 
 /* ------------------------------------------------------------------ ranges */
 
-/* Space is allocated when data is written, so there is nothing to do for a mode
- * that only reserves it: the result is 0 then. Errors: -EOPNOTSUPP */
-static int allocate_how(int mode)
+/* The result is 0 if there is nothing to do, because the mode only preallocates
+ * and the shard does not record that yet. Errors: -EOPNOTSUPP */
+static int allocate_how(const struct fs_file *handle, int mode)
 {
+    struct client *client = handle->client;
+    uint32_t shard =
+        meta_client_shard(client->meta, inode_number(handle->inode));
+
     switch (mode) {
     case 0:
         return ALLOCATE_EXTEND;
     case FALLOC_FL_KEEP_SIZE:
-        return 0;
+        return session_feature_level(client->session, shard) >=
+                       FEATURE_LEVEL_NARROW
+                   ? ALLOCATE_KEEP
+                   : 0;
     case FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE:
         return ALLOCATE_PUNCH;
     case FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE:
@@ -246,7 +255,7 @@ int fs_fallocate(const struct fs_caller *caller,
                  uint64_t offset,
                  uint64_t length)
 {
-    int how = allocate_how(mode);
+    int how = allocate_how(file, mode);
     int rc = fs_is_writable(file) ? fs_change_begin_open(file, false) : -EBADF;
 
     if (rc != 0) {
@@ -255,8 +264,9 @@ int fs_fallocate(const struct fs_caller *caller,
     rc = how < 0 ? how : is_mirrored(file) ? -EROFS : 0;
     if (rc == 0) {
         rc = fs_check_flags(file->client, inode_number(file->inode),
-                            how > ALLOCATE_EXTEND ? FILE_FLAGS_PROTECTING
-                                                  : FILE_FLAG_IMMUTABLE);
+                            (mode & ~FALLOC_FL_KEEP_SIZE) != 0
+                                ? FILE_FLAGS_PROTECTING
+                                : FILE_FLAG_IMMUTABLE);
     }
     if (rc == 0 && how != ALLOCATE_PUNCH &&
         !call_step_is_inherited(file->client->session, STEP_ALLOCATE)) {

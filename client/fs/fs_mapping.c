@@ -1,4 +1,4 @@
-/* Keeps the pages of mapped files coherent, at locks and syncs. */
+/* Keeps the pages of mapped files coherent, at locks, syncs and seeks. */
 #include <semaphore.h>
 #include <stdlib.h>
 
@@ -6,6 +6,7 @@
 
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/inode/inode_stores.h"
 
 int fs_cache_revalidate(struct client *client, struct inode *inode)
 {
@@ -114,6 +115,18 @@ void fs_cache_write_mapped(struct client *client,
         done(argument);
     }
     inode_put(inode);
+}
+
+bool fs_cache_may_be_dirty(struct fs_file *file, uint64_t offset)
+{
+    Gabion__Attr attr;
+
+    if (!inode_stores_are_possible(file->inode)) {
+        return false;
+    }
+    attr = inode_last_attr(file->inode);
+    fs_attr_overlay(file->inode, &attr);
+    return offset < attr.size;
 }
 
 static void post_written(const void *argument)

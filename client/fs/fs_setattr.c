@@ -306,7 +306,7 @@ int fs_setattr(const struct fs_caller *caller,
     fs_change_end(file);
     quota_charge_end(&charge);
     if (rc == 0) {
-        fs_fill_attr(client, inode, &attr, ret_attr);
+        fs_fill_attr(client, inode, &attr, ATTR_INCIDENTAL, ret_attr);
     }
     inode_put(inode);
     return fs_stale_unless_directory(client, ino, rc);

@@ -6,6 +6,7 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/meta/object_info.h"
+#include "common/clock.h"
 #include "common/crypto/inline_cipher.h"
 
 #include "client/api/snapshot_id.h"
@@ -25,6 +26,11 @@ struct file_attr fs_data_attr(const Gabion__Attr *attr)
     }
     return (struct file_attr){ .size = attr->size,
                                .allocated = attr->allocated,
+                               .unwritten = attr->unwritten,
+                               .preallocated_from = attr->preallocated_from,
+                               .preallocated_to = attr->preallocated_to,
+                               .preallocated_has_gaps =
+                                   attr->preallocated_has_gaps,
                                .mtime_ns = attr->mtime_ns,
                                .ctime_ns = attr->ctime_ns,
                                .data_version = attr->data_version,
@@ -173,6 +179,8 @@ static int submit_change(struct file_meta_rpc *meta,
     const Gabion__Attr *attr;
     int rc;
 
+    op->now_ns = clock_real_ns();
+    inode_note_edit(meta->inodes, ino, op->now_ns);
     inode_change_begin(meta->inodes, ino, &change);
     rc = session_submit(meta->session, ino, op, &result);
     attr = session_result_attr(&result, ino);

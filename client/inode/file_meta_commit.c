@@ -33,6 +33,11 @@ static size_t count_holes(const struct file_write *write)
     return write->holes != NULL ? write->holes->count : 0;
 }
 
+static size_t count_preallocated(const struct file_write *write)
+{
+    return write->preallocated != NULL ? write->preallocated->count : 0;
+}
+
 static size_t space_needed(const struct file_commit *what)
 {
     size_t size =
@@ -44,7 +49,8 @@ static size_t space_needed(const struct file_commit *what)
 
         size += LISTED_SIZE(Gabion__FileWrite) + sizeof(Gabion__SetAttr) +
                 write->n_extents * LISTED_SIZE(Gabion__Extent) +
-                count_holes(write) * LISTED_SIZE(Gabion__ByteRange);
+                (count_holes(write) + count_preallocated(write)) *
+                    LISTED_SIZE(Gabion__ByteRange);
         for (size_t j = 0; write->is_encrypted && j < write->n_extents; j++) {
             const struct extent *extent = &write->extents[j];
 
@@ -111,6 +117,46 @@ Gabion__SetAttr file_meta_encode_set(uint64_t ino, const struct file_set *set)
     return to;
 }
 
+static Gabion__ByteRange *encode_range(struct space *space,
+                                       const struct map_extent *from)
+{
+    Gabion__ByteRange *to = take(space, sizeof *to);
+
+    gabion__byte_range__init(to);
+    to->offset = from->offset;
+    to->length = from->length;
+    return to;
+}
+
+/* Leave out the ranges that the extents fill, as they do in most copies. */
+static void encode_preallocated(struct space *space,
+                                const struct file_write *from,
+                                Gabion__FileWrite *to)
+{
+    size_t next = 0;
+
+    to->preallocated = take(space, count_preallocated(from) * sizeof(void *));
+    EXTENT_MAP_FOR_EACH (range, from->preallocated) {
+        uint64_t filled_end = range.offset;
+
+        for (; next < from->n_extents; next++) {
+            const struct extent *extent = &from->extents[next];
+
+            if (extent->offset > filled_end) {
+                break;
+            }
+            filled_end = MAX(filled_end, extent->offset + extent->length);
+            if (filled_end >= map_extent_end(&range)) {
+                break;
+            }
+        }
+        if (filled_end < map_extent_end(&range)) {
+            to->preallocated[to->n_preallocated++] =
+                encode_range(space, &range);
+        }
+    }
+}
+
 static Gabion__FileWrite *encode_write(struct space *space,
                                        const struct file_write *from)
 {
@@ -139,12 +185,10 @@ static Gabion__FileWrite *encode_write(struct space *space,
     to->hole = take(space, count_holes(from) * sizeof(void *));
     while (from->holes != NULL &&
            extent_map_find(from->holes, map_extent_end(&hole), &hole)) {
-        Gabion__ByteRange *range = take(space, sizeof *range);
-
-        gabion__byte_range__init(range);
-        range->offset = hole.offset;
-        range->length = hole.length;
-        to->hole[to->n_hole++] = range;
+        to->hole[to->n_hole++] = encode_range(space, &hole);
+    }
+    if (from->preallocated != NULL) {
+        encode_preallocated(space, from, to);
     }
     return to;
 }
@@ -225,6 +269,16 @@ struct sending {
     struct commit_ticket *ticket; /* counted, or NULL */
 };
 
+/* An op can overtake the data that was written before it. */
+static int64_t shown_ctime_of(const struct inode_change *change,
+                              const struct file_write *write)
+{
+    int64_t edited_ns =
+        change->inode != NULL ? inode_info(change->inode).edited_ns : 0;
+
+    return edited_ns >= write->set.ctime_ns ? edited_ns : 0;
+}
+
 /* end_sending() must follow, also after an error. */
 static int begin_sending(struct file_meta_rpc *meta,
                          uint32_t shard,
@@ -245,6 +299,8 @@ static int begin_sending(struct file_meta_rpc *meta,
 
         inode_change_begin_before(meta->inodes, write->ino, last, change);
         change->has_extents = write->n_extents + count_holes(write) > 0;
+        sending->op.commit_writes->file[i]->shown_ctime_ns =
+            shown_ctime_of(change, write);
     }
     if (!is_for_shard(meta, what, shard)) {
         return -ERR_SLOT_MOVED;
@@ -431,7 +487,9 @@ static int defer_commit(const struct file_meta_rpc *meta,
     change.has_extents = write->n_extents > 0;
     if (change.inode != NULL && !write->basis.is_late &&
         inode_info(change.inode).is_owned && inode_attr(change.inode, &attr) &&
-        attr.data_version == write->basis.data_version && attr.allocated == 0) {
+        attr.data_version == write->basis.data_version && attr.allocated == 0 &&
+        attr.preallocated_to == 0 &&
+        op->commit_writes->file[0]->n_preallocated == 0) {
         rc = queue_commit(meta, op, what->op_position);
     }
     if (rc == 0) {

@@ -244,6 +244,7 @@ static struct inode_info describe_locked(const struct inode *inode)
         .found_in = inode->found_in,
         .name_hash = inode->name.hash,
         .append_end = inode->pages.append_end,
+        .edited_ns = inode->edited_ns,
         .read_ns = inode->read_ns,
     };
 }

@@ -93,6 +93,7 @@ struct inode_info {
     uint64_t found_in;   /* the directory of the last inode_name_set() */
     uint64_t name_hash;  /* of that name */
     uint64_t append_end; /* see inode_pages_appended() */
+    int64_t edited_ns;   /* the ctime of this mount's last op on it, or 0 */
     int64_t read_ns;     /* see atime_writer.c; void after a later change */
 };
 
@@ -370,6 +371,10 @@ void inode_edit(struct inode_table *table,
 MUST_CHECK int inode_defer(struct inode_table *table,
                            const uint64_t *inos,
                            size_t n);
+
+/* An op of this mount is about to set the inode's ctime: see
+ * inode_info.edited_ns. */
+void inode_note_edit(struct inode_table *table, uint64_t ino, int64_t ctime_ns);
 
 /* Record that the change has been deferred, at position `order` or earlier (see
  * session_last_deferred()). */

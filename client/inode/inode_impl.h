@@ -25,6 +25,17 @@ struct inode_xattr_entry;
 struct pages_waiter;
 struct pages_worker;
 
+#define INODE_STORES_THREADS_MAX 4u
+
+/* See inode_stores.h. It is reset when the last O_RDWR handle is closed. */
+struct inode_stores {
+    uint32_t threads[INODE_STORES_THREADS_MAX]; /* the latest first */
+    int64_t next_check_ns;                      /* clock_mono_ns() */
+    unsigned n_threads;
+    unsigned n_checks;
+    bool is_mapped; /* the result of the last check */
+} HINT;
+
 /* The state of a file in the kernel's page cache: see inode_pages.h. */
 struct inode_pages {
     LIST_ENTRY(inode) watched_link;         /* if is_watched */
@@ -42,6 +53,7 @@ struct inode_pages {
     uint32_t n_reading TRANSIENT;  /* see inode_pages_begin_read() */
     uint32_t n_getattrs TRANSIENT; /* see inode_pages_begin_getattr() */
     uint32_t n_scans_stale HINT;   /* scans that have found stale pages */
+    struct inode_stores stores HINT;
     bool was_opened REBUILT;
     bool is_cached; /* the kernel may have pages */
     bool is_marked; /* some pages are stale, whatever the version */
@@ -148,7 +160,8 @@ struct inode {
     int64_t read_ns TRANSIENT;      /* see atime_writer.c */
     /* Among unconfirmed orphans, from 1; 0: none. */
     uint64_t unconfirmed_number HINT;
-    Gabion__Attr attr; /* last known */
+    int64_t edited_ns HINT; /* see struct inode_info */
+    Gabion__Attr attr;      /* last known */
     struct inode_pages pages;
     struct inode_name name;
 };

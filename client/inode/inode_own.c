@@ -214,6 +214,16 @@ int inode_defer(struct inode_table *table, const uint64_t *inos, size_t n)
     return 0;
 }
 
+void inode_note_edit(struct inode_table *table, uint64_t ino, int64_t ctime_ns)
+{
+    LOCK_GUARD(&table->lock);
+    struct inode *inode = inode_find_locked(table, ino);
+
+    if (inode != NULL) {
+        inode->edited_ns = ctime_ns;
+    }
+}
+
 void inode_deferred(struct inode_table *table,
                     const uint64_t *inos,
                     size_t n,

@@ -154,6 +154,9 @@ void inode_pages_close(struct inode *inode, bool is_read_write)
     LOCK_GUARD(&inode->table->lock);
     assert(!is_read_write || inode->pages.n_read_write > 0);
     inode->pages.n_read_write -= is_read_write;
+    if (inode->pages.n_read_write == 0) {
+        inode->pages.stores = (struct inode_stores){ .n_threads = 0 };
+    }
 }
 
 void inode_pages_count_broken(struct inode *inode, int change)

@@ -14,6 +14,7 @@ client_sources += files(
   'inode_pages.c',
   'inode_program.c',
   'inode_state.c',
+  'inode_stores.c',
   'inode_xattr.c',
   'layout_cache.c',
   'lease_renewer.c',

@@ -159,6 +159,10 @@ static int enqueue(struct leases *leases,
     }
     inode_deferred(leases->config.inodes, inos, n_inos,
                    session_last_deferred(leases->config.session));
+    for (size_t i = 0;
+         i < n_inos && op->body_case != GABION__OP__BODY_NOTE_CLOSES; i++) {
+        inode_note_edit(leases->config.inodes, inos[i], op->now_ns);
+    }
     predict_cookie(leases, op, !lease_is_in_one_shard(leases, inos, n_inos));
     return 0;
 }

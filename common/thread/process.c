@@ -70,21 +70,39 @@ int process_start_time(pid_t process, uint64_t *ret_ticks)
     return 0;
 }
 
+struct mapping {
+    uint64_t number;
+    bool is_shared;
+    bool is_writable;
+};
+
 /* A line has: addresses, permissions, offset, device, inode number, path. */
+static bool read_mapping(FILE *file, struct mapping *ret_mapping)
+{
+    char permissions[5] = "";
+    char number[21];
+
+    if (fscanf(file, "%*s %4s %*s %*s %20s%*[^\n]", permissions, number) != 2) {
+        return false;
+    }
+    *ret_mapping = (struct mapping){ .number = strtoull(number, NULL, 10),
+                                     .is_shared = permissions[3] == 's',
+                                     .is_writable = permissions[1] == 'w' };
+    return true;
+}
+
 struct process_maps process_maps_read(pid_t thread)
 {
     FILE *file = process_open(thread, "maps");
     struct process_maps maps = { .n = 0 };
-    char permissions[5];
-    char number[21];
+    struct mapping mapping;
 
     if (file == NULL) {
         return maps;
     }
-    while (fscanf(file, "%*s %4s %*s %*s %20s%*[^\n]", permissions, number) ==
-           2) {
-        if (permissions[3] == 's' && ARRAY_GROW(&maps.numbers, maps.n) == 0) {
-            maps.numbers[maps.n++] = strtoull(number, NULL, 10);
+    while (read_mapping(file, &mapping)) {
+        if (mapping.is_shared && ARRAY_GROW(&maps.numbers, maps.n) == 0) {
+            maps.numbers[maps.n++] = mapping.number;
         }
     }
     (void)fclose(file);
@@ -99,6 +117,27 @@ bool process_maps_has(const struct process_maps *maps, uint64_t number)
         }
     }
     return false;
+}
+
+bool process_find_writable_mapping(pid_t thread,
+                                   uint64_t number,
+                                   bool *ret_is_found)
+{
+    FILE *file = process_open(thread, "maps");
+    struct mapping mapping;
+    bool has_any = false; /* a zombie has none */
+
+    *ret_is_found = false;
+    if (file == NULL) {
+        return false;
+    }
+    while (!*ret_is_found && read_mapping(file, &mapping)) {
+        has_any = true;
+        *ret_is_found = mapping.is_shared && mapping.is_writable &&
+                        mapping.number == number;
+    }
+    (void)fclose(file);
+    return has_any;
 }
 
 void process_maps_free(struct process_maps *maps)

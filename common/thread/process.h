@@ -30,3 +30,10 @@ struct process_maps {
 struct process_maps process_maps_read(pid_t thread);
 bool process_maps_has(const struct process_maps *maps, uint64_t number);
 void process_maps_free(struct process_maps *maps);
+
+/* Find out whether the thread's process can store to a file with this st_ino
+ * through a shared mapping. Returns false if the thread is not visible or may
+ * not be traced. */
+bool process_find_writable_mapping(pid_t thread,
+                                   uint64_t number,
+                                   bool *ret_is_found);

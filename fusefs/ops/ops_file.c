@@ -26,6 +26,7 @@ static void fill_file_info(fuse_req_t req,
     struct fs_cache_mode mode =
         fs_cache_open(file, ops_context(req)->channel.maps_direct);
 
+    fs_cache_note_thread(file, (uint32_t)fuse_req_ctx(req)->pid);
     fi->keep_cache = mode.is_valid;
     fi->direct_io = mode.bypass;
 }
@@ -128,6 +129,9 @@ void ops_read(fuse_req_t req,
     int rc = -ENOMEM;
 
     (void)ops_begin(req);
+    if (io.is_cached && !ops_is_snapshot(req, node)) {
+        fs_cache_note_thread(ops_handle(fi), (uint32_t)fuse_req_ctx(req)->pid);
+    }
     if (data != NULL) {
         rc = ops_is_snapshot(req, node)
                  ? fs_snapshot_read(handles_get(fi->fh), io.offset, size, data,
@@ -242,25 +246,72 @@ void ops_fallocate(fuse_req_t req,
                                       (uint64_t)offset, (uint64_t)length));
 }
 
+static void reply_lseek(fuse_req_t req, int rc, uint64_t found)
+{
+    if (rc != 0) {
+        ops_reply_error(req, rc);
+        return;
+    }
+    (void)fuse_reply_lseek(ops_end(req), (off_t)found);
+}
+
+struct lseek_request {
+    fuse_req_t req;
+    struct fs_file *file; /* borrowed until the reply */
+    uint64_t offset;
+    int whence;
+};
+
+static void repeat_lseek(const void *argument)
+{
+    const struct lseek_request *request = argument;
+    uint64_t found = 0;
+    int rc;
+
+    (void)ops_begin(request->req);
+    rc = fs_seek(request->file, request->offset, request->whence, &found);
+    reply_lseek(request->req, rc, found);
+}
+
+/* Whether the result of fs_seek() reports a hole that may be none. */
+static bool is_doubtful(const struct lseek_request *request,
+                        int rc,
+                        uint64_t found)
+{
+    if (request->whence == SEEK_HOLE) {
+        return rc == 0 && fs_cache_may_be_dirty(request->file, found);
+    }
+    return (rc == -ENXIO || (rc == 0 && found > request->offset)) &&
+           fs_cache_may_be_dirty(request->file, request->offset);
+}
+
+/* The kernel does not write back the pages of mappings before this request. */
 void ops_lseek(fuse_req_t req,
                fuse_ino_t node,
                off_t offset,
                int whence,
                struct fuse_file_info *fi)
 {
-    uint64_t found;
+    struct client *client = ops_begin(req);
+    struct lseek_request request = { req, NULL, (uint64_t)offset, whence };
+    uint64_t found = 0;
     int rc;
 
-    (void)ops_begin(req);
-    rc = ops_is_snapshot(req, node)
-             ? fs_snapshot_seek(handles_get(fi->fh), (uint64_t)offset, whence,
-                                &found)
-             : fs_seek(ops_handle(fi), (uint64_t)offset, whence, &found);
-    if (rc != 0) {
-        ops_reply_error(req, rc);
+    if (ops_is_snapshot(req, node)) {
+        rc = fs_snapshot_seek(handles_get(fi->fh), request.offset, whence,
+                              &found);
+        reply_lseek(req, rc, found);
         return;
     }
-    (void)fuse_reply_lseek(ops_end(req), (off_t)found);
+    request.file = ops_handle(fi);
+    rc = fs_seek(request.file, request.offset, whence, &found);
+    if (!is_doubtful(&request, rc, found)) {
+        reply_lseek(req, rc, found);
+        return;
+    }
+    ops_leave();
+    fs_cache_write_mapped(client, ops_ino(client, node), repeat_lseek, &request,
+                          sizeof request);
 }
 
 /* The prototype is libfuse's. NOLINTNEXTLINE(readability-function-size) */

@@ -490,14 +490,14 @@ def holes_are_whole_blocks(d):
     os.close(fd)
 
 
-def fallocate_claims_no_space_that_it_has_not_reserved(d):
+def a_preallocated_range_counts_and_is_a_hole(d):
     fd = os.open(f"{d}/f", os.O_CREAT | os.O_RDWR)
     fallocate(fd, 0, 0, 1 << 20)
-    assert os.fstat(fd).st_blocks == 0
+    assert os.fstat(fd).st_blocks * 512 == 1 << 20
     os.pwrite(fd, b"x" * 8192, 0)
     fallocate(fd, FALLOC_ZERO_RANGE, 4096, 4096)
     os.fsync(fd)
-    assert os.fstat(fd).st_blocks * 512 == 4096
+    assert os.fstat(fd).st_blocks * 512 == 1 << 20
     assert os.lseek(fd, 0, os.SEEK_HOLE) == 4096
     os.close(fd)
 

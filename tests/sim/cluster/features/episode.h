@@ -126,4 +126,4 @@ extern const struct feature feature_diff, feature_restore, feature_rollback,
     feature_backup, feature_convert, feature_usage, feature_quota,
     feature_trash, feature_expiry, feature_schedule, feature_objects,
     feature_counter, feature_retention, feature_policy, feature_access,
-    feature_directory, feature_stream, feature_prefixes;
+    feature_directory, feature_stream, feature_prefixes, feature_stat;

@@ -19,6 +19,7 @@ static const struct feature *const features[] = {
     &feature_schedule,  &feature_objects, &feature_counter,
     &feature_retention, &feature_policy,  &feature_access,
     &feature_directory, &feature_stream,  &feature_prefixes,
+    &feature_stat,
 };
 
 #define N_FEATURES (sizeof features / sizeof(void *))

@@ -1,0 +1,112 @@
+#include "client/inode/inode_stores.h"
+
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/thread/process.h"
+
+#include "client/inode/inode_impl.h"
+
+/* A database may call fstat(2) in each transaction. After this many checks, a
+ * thread that uses the file itself spends at most 1/CHECK_SHARE of its time on
+ * them, and has the pages of its own mapping dropped once in MAPPED_NS. */
+#define FREE_CHECKS 64u
+#define CHECK_SHARE 100
+#define MAPPED_NS   INT64_C(1000000000)
+
+static bool are_possible_locked(const struct inode_pages *pages)
+{
+    return pages->n_read_write > 0 &&
+           (pages->cached_end > 0 || pages->is_invalidating);
+}
+
+static bool has_thread(const struct inode_stores *stores, uint32_t thread)
+{
+    for (size_t i = 0; i < stores->n_threads; i++) {
+        if (stores->threads[i] == thread) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void inode_stores_note_thread(struct inode *inode, uint32_t thread)
+{
+    struct inode_stores *stores = &inode->pages.stores;
+
+    LOCK_GUARD(&inode->table->lock);
+    if (inode->pages.n_read_write > 0 && !has_thread(stores, thread)) {
+        memmove(stores->threads + 1, stores->threads,
+                sizeof stores->threads - sizeof stores->threads[0]);
+        stores->threads[0] = thread;
+        stores->n_threads += stores->n_threads < INODE_STORES_THREADS_MAX;
+    }
+}
+
+bool inode_stores_are_possible(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return are_possible_locked(&inode->pages);
+}
+
+void inode_stores_note_open(struct inode *inode)
+{
+    if (inode_stores_are_possible(inode)) {
+        inode_invalidate_kernel_attr(inode->table, inode->ino);
+    }
+}
+
+bool inode_stores_were_likely(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return are_possible_locked(&inode->pages) && inode->pages.stores.is_mapped;
+}
+
+/* If /proc shows none of the threads, only their own calls keep the cache. */
+static bool is_mapped(const struct inode_stores *stores,
+                      uint32_t caller,
+                      uint64_t st_ino)
+{
+    bool is_any_visible = false;
+
+    for (size_t i = 0; i < stores->n_threads; i++) {
+        bool is_found = false;
+
+        is_any_visible |= process_find_writable_mapping(
+            (pid_t)stores->threads[i], st_ino, &is_found);
+        if (is_found) {
+            return true;
+        }
+    }
+    return !is_any_visible && !has_thread(stores, caller);
+}
+
+bool inode_stores_are_likely(struct inode *inode,
+                             uint32_t thread,
+                             uint64_t st_ino)
+{
+    struct inode_stores *stores = &inode->pages.stores;
+    int64_t began_ns = clock_mono_ns();
+    struct inode_stores copy;
+    bool is_possible;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_possible = are_possible_locked(&inode->pages);
+    copy = *stores;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    if (!is_possible ||
+        (copy.n_checks == FREE_CHECKS && began_ns < copy.next_check_ns &&
+         has_thread(&copy, thread))) {
+        return false;
+    }
+    copy.is_mapped = is_mapped(&copy, thread, st_ino);
+    LOCK_GUARD(&inode->table->lock);
+    stores->is_mapped = copy.is_mapped;
+    stores->n_checks +=
+        stores->n_checks < FREE_CHECKS && has_thread(&copy, thread);
+    stores->next_check_ns =
+        began_ns + (copy.is_mapped
+                        ? MAPPED_NS
+                        : CHECK_SHARE * (clock_mono_ns() - began_ns));
+    return copy.is_mapped;
+}

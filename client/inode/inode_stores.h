@@ -1,0 +1,33 @@
+/* Whether the kernel may have pages of a file that programs have changed
+ * through a shared mapping, and that it has not written back yet.
+ *
+ * The kernel reports neither a mapping nor a store to it. Such pages are
+ * *possible* while the file is open with O_RDWR and has cached pages. A mapping
+ * keeps its handle open, also after close(2). They are *likely* if /proc shows
+ * the mapping in a thread that has opened the file or has filled its pages.
+ *
+ * The only way to have them written back is to drop them from the cache. So the
+ * mount does that for a hole if they are possible, because a wrong hole loses
+ * data, and for the times of stat(2) only if they are likely. Thread-safe. */
+#pragma once
+
+#include "client/inode/inode.h"
+
+/* The thread has opened the file, or has filled pages of it. 0: a thread that
+ * is not visible. */
+void inode_stores_note_thread(struct inode *inode, uint32_t thread);
+
+/* The file is being opened. If they are possible, make the kernel request the
+ * attributes for the fstat(2) by which a copy then goes. */
+void inode_stores_note_open(struct inode *inode);
+
+bool inode_stores_are_possible(struct inode *inode);
+
+/* Whether they are likely, for a call by `thread`. `st_ino` is the number by
+ * which /proc knows the file. May read /proc. */
+bool inode_stores_are_likely(struct inode *inode,
+                             uint32_t thread,
+                             uint64_t st_ino);
+
+/* Whether they are possible, and the last check has found them likely. */
+bool inode_stores_were_likely(struct inode *inode);
