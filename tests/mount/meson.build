@@ -13,7 +13,7 @@ mount_tests = {
     'failed_append': 5, 'fencing': 25, 'fsck': 15, 'full': 20, 'full_status': 15, 'handles': 5, 'hostname': 5,
     'identities': 10, 'idle': 15, 'inode_numbers': 5, 'late_servers': 15, 'leases': 25, 'locks': 50,
     'loss': 30, 'lost_blocks': 15, 'metrics': 5, 'model': 10, 'notify': 15, 'orphans': 40, 'page_cache': 10, 'pages': 10,
-    'narrow': 30, 'plain_io': 30, 'idmap': 10, 'fallocate': 5, 'exact': 10, 'snapshots_name': 5,
+    'narrow': 30, 'plain_io': 30, 'idmap': 10, 'fallocate': 5, 'copies': 10, 'exact': 10, 'snapshots_name': 5,
     'placement': 10, 'posix': 15, 'quotas': 35, 'refusals': 15, 'replaced_name': 5, 'restore_twice': 15,
     'rewrite': 30, 'samba': 10, 'scrub': 25, 'snapshot_commands': 25, 'snapshot_cut': 10, 'snapshot_view': 10,
     'space': 10, 'sqlite_wal': 30, 'trash': 30, 'tree': 15, 'unmount': 5, 'waits': 20, 'wiped': 10,
