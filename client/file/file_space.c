@@ -7,7 +7,7 @@
  * the others it takes the layout. */
 #include <sys/param.h>
 
-#include "client/file/file_impl.h"
+#include "client/file/file_view.h"
 
 /* The ranges that a count without RPCs visits. It precedes many reads. */
 #define QUICK_RANGES_MAX 64u
@@ -181,11 +181,12 @@ static int count_exactly(struct file_view *view, uint64_t *ret_space)
 
 int file_count_space(struct file *file, uint64_t *ret_space)
 {
-    struct file_store *store = file->store;
+    struct file_view *view = file_view(file);
+    struct file_store *store = view->store;
     int rc = -EAGAIN;
 
     for (unsigned i = 0; rc == -EAGAIN && i < ATTEMPTS_MAX; i++) {
-        rc = count_exactly(&file->view, ret_space);
+        rc = count_exactly(view, ret_space);
         if (rc == -ERR_NEEDS_SHARD && !store->is_failing &&
             !objio_lacks_nodes(store->config.objio)) {
             rc = file_flush_keep_errors(file);

@@ -1,8 +1,10 @@
-"""copies.py MOUNT SECOND-MOUNT LOCAL FIRST N: rsync, cp, mv and tar do on a mount what they do on a local disk.
+"""rsync, cp, mv and tar do on a mount what they do on a local disk.
 
-Each of the N seeds gives a tree, and a series of copies and changes. Four processes run it at once: into the
-mount, out of it, within it, and between local directories. Their results and exit statuses must agree. What
-stat has shown on the mount must also stay as it is, and be the same on the second mount."""
+Usage: copies.py MOUNT SECOND-MOUNT LOCAL FIRST-SEED N-SEEDS
+
+Each seed gives a tree, and a series of copies and changes. Four processes run it at once: into the
+mount, out of it, within it, and between local directories. Their results and exit statuses must
+agree. What stat has shown on the mount must also stay, and be the same on the second mount."""
 import contextlib
 import multiprocessing
 import os
@@ -20,15 +22,19 @@ from copies_tree import Tree, describe, walk
 
 MOUNT, SECOND, LOCAL = sys.argv[1:4]
 SEEDS = range(int(sys.argv[4]), int(sys.argv[4]) + int(sys.argv[5]))
-SIDES = {"local": (LOCAL, LOCAL), "into": (LOCAL, MOUNT), "out": (MOUNT, LOCAL), "within": (MOUNT, MOUNT)}
+SIDES = {"local": (LOCAL, LOCAL), "into": (LOCAL, MOUNT), "out": (MOUNT, LOCAL),
+         "within": (MOUNT, MOUNT)}
 TIMEOUT = 300
 PR_SET_PDEATHSIG = 1
 
 # Each is used or not, independently. Of those with a bar, at most one alternative is.
-RSYNC_WAYS = ["--sparse", "--preallocate", "--no-whole-file", "--checksum|--ignore-times", "--fsync",
+RSYNC_WAYS = ["--sparse", "--preallocate", "--no-whole-file", "--checksum|--ignore-times",
+              "--fsync",
               "--delete-before|--delete-after|--delete-delay"]
-RSYNC_OPTIONS = RSYNC_WAYS + ["-H", "-A", "-X", "--inplace|--append-verify|--delay-updates|--partial", "--delete",
-                              "--update|--ignore-existing|--existing|--size-only", "--backup", "--force", "--fuzzy",
+RSYNC_OPTIONS = RSYNC_WAYS + ["-H", "-A", "-X",
+                              "--inplace|--append-verify|--delay-updates|--partial", "--delete",
+                              "--update|--ignore-existing|--existing|--size-only", "--backup",
+                              "--force", "--fuzzy",
                               "--omit-dir-times", "--chmod=g+w"]
 CP_WAYS = ["--sparse=always|--sparse=never", "--reflink=never|--reflink=auto"]
 CP_OPTIONS = CP_WAYS + ["--force|--remove-destination", "--no-preserve=mode|--no-preserve=xattr"]
@@ -52,21 +58,24 @@ def tar(create, extract):
 
 
 def exact_copy(rng):
-    return rng.choice([rsync(f"-aHAX {some(rng, RSYNC_WAYS)}"), f'cp -a {some(rng, CP_WAYS)} "$1/." "$2"',
+    return rng.choice([rsync(f"-aHAX {some(rng, RSYNC_WAYS)}"),
+                       f'cp -a {some(rng, CP_WAYS)} "$1/." "$2"',
                        tar(f"--format=posix {TAR_ALL} {some(rng, TAR_WAYS)}", TAR_ALL)])
 
 
 def any_copy(rng):
     rsync_options = some(rng, RSYNC_OPTIONS)
     return rng.choice([
-        rsync(f"-a {rsync_options}"), rsync(f"{rng.choice(['-a', '-r', '-rlt', '-rlpD'])} {rsync_options}"),
+        rsync(f"-a {rsync_options}"),
+        rsync(f"{rng.choice(['-a', '-r', '-rlt', '-rlpD'])} {rsync_options}"),
         f'cp {rng.choice(["-a", "-a", "-dR", "-dRp"])} {some(rng, CP_OPTIONS)} "$1/." "$2"',
-        tar(f"{rng.choice(['--format=gnu', '--format=posix'])} {some(rng, TAR_WAYS)}", some(rng, UNTAR_OPTIONS)),
+        tar(f"{rng.choice(['--format=gnu', '--format=posix'])} {some(rng, TAR_WAYS)}",
+            some(rng, UNTAR_OPTIONS)),
         exact_copy(rng)])
 
 
 def start(function, *arguments):
-    """Run the function in a process that ends with this one, and return the other end of its pipe."""
+    """Run the function in a process that ends with this one. Returns the other end of its pipe."""
     ours, theirs = multiprocessing.Pipe()
     if os.fork() == 0:
         try:
@@ -81,11 +90,13 @@ def start(function, *arguments):
 
 
 def launch(pipe, unused):
-    """Run commands. A process that starts one must have no files open, or it would write their pages back."""
+    """Run commands, with no file open: the child's close would write mapped pages back."""
     unused.close()
     for command, arguments, patience in iter(pipe.recv, None):
-        with subprocess.Popen(["bash", "-c", command + '; echo "${PIPESTATUS[*]}"', "copy", *arguments],
-                              stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True) as process:
+        with subprocess.Popen(["bash", "-c", command + '; echo "${PIPESTATUS[*]}"', "copy",
+                               *arguments],
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                              start_new_session=True) as process:
             try:
                 output = process.communicate(timeout=patience)
             except subprocess.TimeoutExpired:
@@ -96,7 +107,8 @@ def launch(pipe, unused):
 
 
 def shown(top):
-    return {name: (status.st_size, status.st_blocks, status.st_mtime_ns, status.st_ctime_ns, status.st_nlink)
+    return {name: (status.st_size, status.st_blocks, status.st_mtime_ns, status.st_ctime_ns,
+                   status.st_nlink)
             for name, status in walk(top)}
 
 
@@ -115,38 +127,47 @@ class Series:
         status, messages = self.run(command)
         tops = [top for top in (self.source, self.target) if os.path.exists(top)]
         before = {top: shown(top) for top in tops}
-        result = {"exit": {"status": {"": status}}, "source": describe(self.source), "target": describe(self.target)}
+        result = {"exit": status, "source": describe(self.source), "target": describe(self.target)}
         if checks_times:
-            result["times"] = {name: {"kept": before[self.target].get(name, [None] * 3)[2] == status[2]}
+            copied = {name: status[2] for name, status in before[self.target].items()}
+            result["times"] = {name: {"kept": copied.get(name) == status[2]}
                                for name, status in before[self.source].items()}
-        if self.rng.random() < 0.5:  # The second mount takes the leases away, and so changes what follows.
+        if self.rng.random() < 0.5:  # Not always, because this takes the leases away.
             for top in filter(lambda top: top.startswith(MOUNT), tops):
                 other = SECOND + top[len(MOUNT):]
                 for where, now in ("second", shown(other)), ("first", shown(top)):
-                    assert now == before[top], f"{command}: the {where} mount shows {differences(before[top], now)}"
+                    lines = differences(before[top], now)
+                    assert not lines, f"{command}: the {where} mount shows {lines}"
                 assert describe(other) == result["source" if top == self.source else "target"], \
                     f"{command}: the second mount has another tree"
         self.steps.append((command, result, messages))
+
+    def copy_anyhow(self):
+        self.copy(any_copy(self.rng))
+
+    def copy_exactly(self):
+        self.copy(exact_copy(self.rng), checks_times=True)
 
     def interrupt(self):
         """Wherever a copy ends, rsync must be able to complete it."""
         command = exact_copy(self.rng)
         self.run(command, patience=self.rng.choice([0.01, 0.03, 0.1]) * self.rng.random())
-        self.copy(f": {shlex.quote('after killing ' + command)}; " +
-                  rsync(f"-aHAX --force {some(self.rng, RSYNC_WAYS[:-1])} --delete"), checks_times=True)
+        repair = rsync(f"-aHAX --force {some(self.rng, RSYNC_WAYS[:-1])} --delete")
+        self.copy(f": {shlex.quote('after killing ' + command)}; {repair}", checks_times=True)
 
     def move(self):
         options = some(self.rng, ["--force", "--backup=numbered", "--update"])
-        self.copy(self.rng.choice([f'mv -T {options} "$1" "$2/moved"',
-                                   f'mkdir "$2/moved" && find "$1" -mindepth 1 -maxdepth 1 -exec mv {options} -t "$2/moved" {{}} +',
-                                   rsync(f"-aHAX --remove-source-files {some(self.rng, RSYNC_WAYS)}")]))
+        entries = 'find "$1" -mindepth 1 -maxdepth 1'
+        self.copy(self.rng.choice([
+            f'mv -T {options} "$1" "$2/moved"',
+            f'mkdir "$2/moved" && {entries} -exec mv {options} -t "$2/moved" {{}} +',
+            rsync(f"-aHAX --remove-source-files {some(self.rng, RSYNC_WAYS)}")]))
 
     def play(self):
         with contextlib.closing(Tree(self.source, self.rng)) as tree:
-            self.rng.choice([lambda: self.copy(any_copy(self.rng))] * 3 +
-                            [lambda: self.copy(exact_copy(self.rng), checks_times=True), self.interrupt])()
+            self.rng.choice([self.copy_anyhow] * 3 + [self.copy_exactly, self.interrupt])()
             tree.change()
-            self.rng.choice([lambda: self.copy(any_copy(self.rng))] * 4 + [self.interrupt, self.move])()
+            self.rng.choice([self.copy_anyhow] * 4 + [self.interrupt, self.move])()
         for top in self.source, self.target:
             if os.path.exists(top):
                 shutil.rmtree(top)
@@ -180,7 +201,8 @@ def complaints(wanted, found):
         return [found] if isinstance(found, str) else []
     for i, ((_, result, said), (_, other, other_said)) in enumerate(zip(wanted, found)):
         if lines := differences(result, other):
-            return [step[0] for step in wanted[:i + 1]] + lines[:8] + [f"messages: {other_said[:500]!r}, not {said[:500]!r}"]
+            commands = [step[0] for step in wanted[:i + 1]]
+            return commands + lines[:8] + [f"messages: {other_said[:500]!r}, not {said[:500]!r}"]
     return []
 
 
@@ -188,7 +210,8 @@ def main():
     # Only a directory that is in a snapshot has the virtual name .snapshots.
     for path in (path for seed in SEEDS for side in SIDES for path in places(seed, side)):
         os.mkdir(path, stat.S_IRWXU)
-    subprocess.run([os.environ["GABION_TEST_TOOL"], "snapshot", "create", MOUNT, f"seed-{SEEDS[0]}"],
+    subprocess.run([os.environ["GABION_TEST_TOOL"], "snapshot", "create", MOUNT,
+                    f"seed-{SEEDS[0]}"],
                    check=True, stdout=subprocess.DEVNULL)
     pipes, failed = {side: start(serve, side) for side in SIDES}, []
     for seed in SEEDS:

@@ -25,8 +25,10 @@ THRESHOLDS = {
     16 * MIB: 0.6,  # a truncation that is not deferred
     64 * MIB: 0.15,  # an object
 }
-ODD_NAMES = [".snapshots", ".snapshots", ".snapshots", " ", "-rf", "a\nb", "back\\slash", "*?[x]", "'\"$`", "ü€😀", "...",
-             os.fsdecode(b"\xff\xfe"), "n" * 240, "Case", "case", "db-shm", "db-wal", "f.conflict-1", ".gabion-s3", "a:b"]
+ODD_NAMES = [".snapshots", ".snapshots", ".snapshots", " ", "-rf", "a\nb", "back\\slash", "*?[x]",
+             "'\"$`", "ü€😀", "...",
+             os.fsdecode(b"\xff\xfe"), "n" * 240, "Case", "case", "db-shm", "db-wal",
+             "f.conflict-1", ".gabion-s3", "a:b"]
 MODES = [0o644, 0o600, 0o755, 0o444, 0o640, 0o4755, 0o2750, 0o1777, 0]
 OLD_NS = 1_500_000_000 * 10**9  # All times that a tree is given are earlier.
 NOISE = random.Random(0).randbytes(MIB + 4099)
@@ -55,12 +57,14 @@ class Tree:
 
     def size(self):
         threshold, = self.rng.choices(list(THRESHOLDS), list(THRESHOLDS.values()))
-        return max(0, threshold + self.rng.choice([-1, 0, 1, self.rng.randint(-threshold // 2, threshold // 2)]))
+        far = self.rng.randint(-threshold // 2, threshold // 2)
+        return max(0, threshold + self.rng.choice([-1, 0, 1, far]))
 
     def data(self, size):
         start = self.rng.randrange(len(NOISE))
-        data = (NOISE[start:] + NOISE * (size // len(NOISE) + 1))[:size] if start + size > len(NOISE) \
-            else NOISE[start:start + size]
+        data = NOISE[start:start + size]
+        while len(data) < size:
+            data += NOISE[:size - len(data)]
         if self.rng.random() < 0.3:  # zeros that are no hole
             start, end = self.span(size)
             data = data[:start] + bytes(end - start) + data[end:]
@@ -81,7 +85,8 @@ class Tree:
     # -------------------------------------------------------------- new inodes
 
     def add(self):
-        maker, = self.rng.choices([self.add_file, self.add_directory, self.add_link, self.add_symlink, self.add_node],
+        maker, = self.rng.choices([self.add_file, self.add_directory, self.add_link,
+                                   self.add_symlink, self.add_node],
                                   [12, 4, 2, 2, 1])
         maker(self.new_name())
 
@@ -97,17 +102,20 @@ class Tree:
             self.linked |= {old, name}
 
     def add_symlink(self, name):
-        os.symlink(self.rng.choice(["missing", "../missing/x", "/nonexistent/x", "l/" * 900]), self.path(name))
+        os.symlink(self.rng.choice(["missing", "../missing/x", "/nonexistent/x", "l/" * 900]),
+                   self.path(name))
         os.lchown(self.path(name), self.rng.choice([0, 1234]), 77)
         self.date(name)
 
     def add_node(self, name):
-        os.mknod(self.path(name), self.rng.choice([stat.S_IFIFO, stat.S_IFCHR]) | 0o640, os.makedev(1, 3))
+        os.mknod(self.path(name), self.rng.choice([stat.S_IFIFO, stat.S_IFCHR]) | 0o640,
+                 os.makedev(1, 3))
         self.date(name)
 
     def add_file(self, name):
         fd = os.open(self.path(name), os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o644)
-        size, state = self.size(), self.rng.choice(["closed"] * 4 + ["synced", "open", "mapped", "mapped"])
+        size, state = self.size(), self.rng.choice(["closed"] * 4 + ["synced", "open", "mapped",
+                                                                     "mapped"])
         self.fill(fd, size)
         self.files.append(name)
         self.decorate(name, is_in_use=state in ("open", "mapped"))
@@ -122,11 +130,13 @@ class Tree:
         self.use(name)
 
     def fill(self, fd, size):
-        shape = self.rng.choice(["dense"] * 4 + ["sparse", "sparse", "hole", "punched", "preallocated", "spare"])
+        shape = self.rng.choice(["dense"] * 4 + ["sparse", "sparse", "hole", "punched",
+                                                 "preallocated", "spare"])
         if size == 0:
             return
         if shape in ("preallocated", "spare"):
-            ranges.fallocate(fd, 0 if shape == "preallocated" else ranges.KEEP_SIZE, 0, size + (shape == "spare") * 9000)
+            ranges.fallocate(fd, 0 if shape == "preallocated" else ranges.KEEP_SIZE, 0,
+                             size + (shape == "spare") * 9000)
         if shape in ("dense", "punched", "spare"):
             os.pwrite(fd, self.data(size), 0)
         else:
@@ -139,7 +149,8 @@ class Tree:
                 os.pwrite(fd, self.data(min(end - start, size // 4 + 1)), start)
 
     def acl(self):
-        entries = [(1, 6, -1), (2, self.rng.randrange(8), 1234), (4, 4, -1), (8, self.rng.randrange(8), 77),
+        entries = [(1, 6, -1), (2, self.rng.randrange(8), 1234), (4, 4, -1),
+                   (8, self.rng.randrange(8), 77),
                    (16, self.rng.randrange(8), -1), (32, 0, -1)]
         return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
 
@@ -176,7 +187,8 @@ class Tree:
             mapping.sync()  # ext4 changes the mtime only at the first store to a clean page
             for _ in range(self.rng.randint(1, 3)):
                 start = self.rng.randrange(mapping.size)
-                mapping.store(start, self.data(min(self.rng.choice([1, 5000, 100_000]), mapping.size - start)))
+                size = min(self.rng.choice([1, 5000, 100_000]), mapping.size - start)
+                mapping.store(start, self.data(size))
         elif name in self.open:
             os.pwrite(self.open[name], self.data(self.rng.choice([1, 5000, 70_000])), self.size())
 
@@ -186,10 +198,10 @@ class Tree:
             if self.rng.random() < 0.7:
                 self.use(name)
         for _ in range(self.rng.randint(1, 4)):
-            idle = [name for name in self.files if name not in self.open and name not in self.mapped]
+            idle = [name for name in self.files if name not in {*self.open, *self.mapped}]
             single = [name for name in idle if name not in self.linked]
-            change, names = self.rng.choice([(self.edit, idle)] * 3 + [(self.decorate, idle), (self.replace, single),
-                                                                       (self.rename, single), (None, [])])
+            change, names = self.rng.choice([(self.edit, idle)] * 3 + [
+                (self.decorate, idle), (self.replace, single), (self.rename, single), (None, [])])
             if names:
                 change(self.rng.choice(names))
             else:
@@ -205,14 +217,15 @@ class Tree:
                          lambda: os.ftruncate(fd, self.size()),
                          lambda: ranges.fallocate(fd, ranges.ZERO, start, end - start + 1)])()
         os.close(fd)
-        os.utime(self.path(name))  # Filesystems differ in whether a change without effect does that.
+        os.utime(self.path(name))  # After a change without effect, filesystems differ.
         if self.rng.random() < 0.5:
             self.date(name)
 
     def replace(self, name):
         os.unlink(self.path(name))
         self.files.remove(name)
-        self.rng.choice([self.add_file, self.add_file, self.add_directory, self.add_symlink, lambda _: None])(name)
+        self.rng.choice([self.add_file, self.add_file, self.add_directory, self.add_symlink,
+                         lambda _: None])(name)
 
     def rename(self, name):
         new = self.new_name()
@@ -245,12 +258,13 @@ def checksum(path):
 
 
 def describe(top):
-    """All that a copy must preserve, by name. Times that the clock has given are only called recent."""
+    """All that a copy must preserve, by name. A time from the clock is only called recent."""
     found, first_names = {}, {}
     for name, status in walk(top) if os.path.exists(top) else []:
         path = os.path.join(top, name)
         found[name] = entry = {
-            "mode": stat.filemode(status.st_mode), "owner": (status.st_uid, status.st_gid), "device": status.st_rdev,
+            "mode": stat.filemode(status.st_mode), "owner": (status.st_uid, status.st_gid),
+            "device": status.st_rdev,
             "mtime": status.st_mtime_ns if status.st_mtime_ns < OLD_NS else "recent",
             "same as": first_names.setdefault(status.st_ino, name), "links": status.st_nlink,
             "xattrs": {xattr: zlib.crc32(os.getxattr(path, xattr, follow_symlinks=False))

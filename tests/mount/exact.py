@@ -39,7 +39,7 @@ def data_ranges(fd):
 
 @contextlib.contextmanager
 def mapped(path, content=b""):
-    """A file of 2 MiB whose descriptor is closed, so that the children of this process flush nothing."""
+    """A file of 2 MiB. Its descriptor is closed, so that child processes flush nothing."""
     fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
     os.write(fd, content)
     os.ftruncate(fd, 2 * MIB)
@@ -60,7 +60,8 @@ def seeks_find_the_stores_to_a_mapping(path, _):
 
 
 def copies_have_the_stores_to_a_mapping(path, _):
-    for command in ['cp "$0" "$1"', 'cp --sparse=never "$0" "$1"', 'cp --reflink=never "$0" "$1"', 'rsync -S "$0" "$1"',
+    for command in ['cp "$0" "$1"', 'cp --sparse=never "$0" "$1"', 'cp --reflink=never "$0" "$1"',
+                    'rsync -S "$0" "$1"',
                     'tar -PScf - "$0" | tar -PxOf - >"$1"']:
         for content in b"", b"y" * 300_000:
             wanted = bytearray(content.ljust(2 * MIB, b"\0"))
@@ -68,7 +69,8 @@ def copies_have_the_stores_to_a_mapping(path, _):
                 for offset in 5, MIB:
                     mapping.store(offset, b"x" * 9000)
                     wanted[offset:offset + 9000] = b"x" * 9000
-                done = subprocess.run(["bash", "-o", "pipefail", "-c", command, path, path + ".copy"], check=False)
+                done = subprocess.run(["bash", "-o", "pipefail", "-c", command, path,
+                                       path + ".copy"], check=False)
                 assert done.returncode == 0 and read(path + ".copy") == wanted, command
             os.unlink(path + ".copy")
 
@@ -79,12 +81,14 @@ def stat_shows_the_stores_to_a_mapping(path, other):
             before = shown(path)
             mapping.store(offset, b"x")
             seen = shown(path)
-            assert seen["blocks"] == 8 * n_blocks and seen["mtime"] > before["mtime"], (offset, before, seen)
+            assert seen["blocks"] == 8 * n_blocks, (offset, seen)
+            assert seen["mtime"] > before["mtime"], (offset, before, seen)
     assert seen == shown(path) == shown(other)
 
 
 def a_commit_keeps_the_ctime_of_a_later_change(path, other):
-    changes = [lambda: os.chmod(path, 0o600), lambda: os.utime(path, (5, 5)), lambda: os.setxattr(path, "user.a", b"1"),
+    changes = [lambda: os.chmod(path, 0o600), lambda: os.utime(path, (5, 5)),
+               lambda: os.setxattr(path, "user.a", b"1"),
                lambda: os.link(path, path + ".link"), lambda: os.unlink(path + ".link"),
                lambda: (os.rename(path, path + ".new"), os.rename(path + ".new", path))]
     with open(path, "wb", buffering=0) as file:
@@ -107,7 +111,8 @@ def rsync_preallocates_sparse_files(path, _):
         with open(path, "wb") as file:
             file.write(content)
         subprocess.run(["rsync", "--sparse", "--preallocate", path, f"{path}.{size}"], check=True)
-        assert read(f"{path}.{size}") == content and shown(f"{path}.{size}")["blocks"] * 512 < 40_000
+        assert read(f"{path}.{size}") == content
+        assert shown(f"{path}.{size}")["blocks"] * 512 < 40_000
 
 
 class Model:
@@ -139,7 +144,8 @@ class Model:
     def change(self, rng):
         start = rng.randrange(40)
         end = start + rng.randint(1, 12)
-        mode = rng.choice([0, ranges.KEEP_SIZE, ranges.PUNCH, ranges.PUNCH, ranges.ZERO, ranges.ZERO | ranges.KEEP_SIZE])
+        mode = rng.choice([0, ranges.KEEP_SIZE, ranges.PUNCH, ranges.PUNCH, ranges.ZERO,
+                           ranges.ZERO | ranges.KEEP_SIZE])
         call = rng.choice([("write", start, end)] * 3 + [("allocate", mode, start, end)] * 3 +
                           [("truncate", rng.choice([start, end, self.size, 0]))])
         getattr(self, call[0])(*call[1:])
@@ -154,7 +160,8 @@ def blocks_are_those_of_ext4_before_and_after_commits(path, other):
             for _ in range(25):
                 calls += [model.change(rng) for _ in range(rng.choice([1, 1, 4]))]
                 seen = shown(file.name)
-                assert (seen["size"], seen["blocks"]) == (model.size * BLOCK, len(model.blocks) * 8), (seed, calls, seen)
+                assert seen["size"] == model.size * BLOCK, (seed, calls, seen)
+                assert seen["blocks"] == len(model.blocks) * 8, (seed, calls, seen)
                 if rng.random() < 0.2:
                     calls.append("fsync")
                     os.fsync(model.fd)
@@ -173,7 +180,7 @@ def many_preallocated_ranges_all_count(path, other):
 
 
 def change_names(rng, top):
-    directories = [top] + sorted(entry.path for entry in os.scandir(top) if entry.is_dir(follow_symlinks=False))
+    directories = [top] + sorted(entry.path for entry in os.scandir(top) if entry.is_dir())
     old, new = (f"{rng.choice(directories)}/{rng.choice('abcd')}" for _ in range(2))
 
     def write(flags):
@@ -181,13 +188,18 @@ def change_names(rng, top):
         os.pwrite(fd, b"x" * rng.choice([0, 10, 20_000, 100_000]), rng.choice([0, 0, 7, 50_000]))
         os.close(fd)
 
-    with contextlib.suppress(FileNotFoundError, FileExistsError, IsADirectoryError, NotADirectoryError, PermissionError):
+    with contextlib.suppress(FileNotFoundError, FileExistsError, IsADirectoryError,
+                             NotADirectoryError, PermissionError):
         try:
-            rng.choice([lambda: write(0), lambda: write(0), lambda: write(os.O_TRUNC), lambda: write(os.O_APPEND),
-                        lambda: os.mkdir(old), lambda: os.symlink("none", old), lambda: os.link(old, new),
+            rng.choice([lambda: write(0), lambda: write(0), lambda: write(os.O_TRUNC),
+                        lambda: write(os.O_APPEND),
+                        lambda: os.mkdir(old), lambda: os.symlink("none", old),
+                        lambda: os.link(old, new),
                         lambda: os.rename(old, new), lambda: os.unlink(old), lambda: os.rmdir(old),
-                        lambda: os.chmod(old, 0o750), lambda: os.lchown(old, 5, -1), lambda: os.utime(old),
-                        lambda: os.utime(old, (0, 0)), lambda: os.utime(old, (7, 7)), lambda: os.truncate(old, 9000),
+                        lambda: os.chmod(old, 0o750), lambda: os.lchown(old, 5, -1),
+                        lambda: os.utime(old),
+                        lambda: os.utime(old, (0, 0)), lambda: os.utime(old, (7, 7)),
+                        lambda: os.truncate(old, 9000),
                         lambda: os.setxattr(old, "user.a", b"x" * rng.choice([1, 5000])),
                         lambda: os.removexattr(old, "user.a")])()
         except OSError as error:
@@ -196,7 +208,8 @@ def change_names(rng, top):
 
 
 def shown_below(top):
-    paths = [top] + [f"{parent}/{name}" for parent, directories, files in os.walk(top) for name in directories + files]
+    paths = [top] + [f"{parent}/{name}" for parent, directories, files in os.walk(top)
+                     for name in directories + files]
     return {path[len(top):]: shown(path) for path in paths}
 
 
@@ -213,10 +226,13 @@ def only_programs_change_what_stat_has_shown(path, other):
             os.close(fd)
             for where in [top] + [f"{other}.{seed}"] * (rng.random() < 0.3):
                 now = shown_below(where)
-                assert seen == now, (seed, where, [(name, seen[name], now[name]) for name in seen if seen[name] != now[name]])
+                for name, status in seen.items():
+                    assert status == now[name], (seed, where + name, status, now[name])
+                assert len(seen) == len(now)
 
 
-checks.run([seeks_find_the_stores_to_a_mapping, copies_have_the_stores_to_a_mapping, stat_shows_the_stores_to_a_mapping,
+checks.run([seeks_find_the_stores_to_a_mapping, copies_have_the_stores_to_a_mapping,
+            stat_shows_the_stores_to_a_mapping,
             a_commit_keeps_the_ctime_of_a_later_change, only_programs_change_what_stat_has_shown,
             rsync_preallocates_sparse_files, blocks_are_those_of_ext4_before_and_after_commits,
             many_preallocated_ranges_all_count], *sys.argv[1:3])

@@ -34,7 +34,8 @@ class Mapping:
         ctypes.memmove(self.address + offset, data, len(data))
 
     def sync(self):
-        check(libc.msync(ctypes.c_void_p(self.address), ctypes.c_size_t(self.size), MS_SYNC), "msync")
+        check(libc.msync(ctypes.c_void_p(self.address), ctypes.c_size_t(self.size), MS_SYNC),
+              "msync")
 
     def close(self):
         check(libc.munmap(ctypes.c_void_p(self.address), ctypes.c_size_t(self.size)), "munmap")

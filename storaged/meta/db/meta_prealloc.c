@@ -100,7 +100,7 @@ static int store(struct meta_db *db,
                             " preallocated = nullif(?3, x'') WHERE ino = ?1",
                             SQL_VALUES(inode->ino, inode->unwritten), &update);
 
-    assert(ranges->n <= META_PREALLOC_RANGES_MAX); /* P3 */
+    assert(ranges->n <= META_PREALLOC_RANGES_MAX);
     if (rc != 0) {
         return rc;
     }
