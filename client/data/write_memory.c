@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/uio.h>
 
 #include "common/clock.h"
@@ -22,6 +23,8 @@
 
 /* Small files can always use this fraction of the limit. */
 #define SMALL_SHARE 32u
+
+#define HUGE_PAGE_SIZE ((uintptr_t)2 << 20)
 
 struct write_memory {
     pthread_mutex_t lock;        /* guards all below */
@@ -138,6 +141,19 @@ static bool must_wait_locked(const struct write_memory *memory, size_t size)
             memory->n_unsent >= memory->window + backlog);
 }
 
+/* A stream cycles through most of the write memory, whose small pages would
+ * cost as much to fault in as to fill. */
+static void prefer_huge_pages(const struct buf *buf)
+{
+    size_t skipped = -(uintptr_t)buf->data % HUGE_PAGE_SIZE;
+
+    if (buf->size >= 2 * HUGE_PAGE_SIZE) {
+        (void)madvise(buf->data + skipped,
+                      (buf->size - skipped) / HUGE_PAGE_SIZE * HUGE_PAGE_SIZE,
+                      MADV_HUGEPAGE);
+    }
+}
+
 int write_memory_take(struct write_memory *memory,
                       size_t size,
                       bool force,
@@ -168,6 +184,8 @@ int write_memory_take(struct write_memory *memory,
         free(buf->data);
         buf->data = recycled;
         buf->size = size;
+    } else {
+        prefer_huge_pages(buf);
     }
     buf->on_free = released;
     buf->context = memory;

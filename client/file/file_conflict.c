@@ -7,8 +7,7 @@
 #include "common/array.h"
 #include "common/object/policy.h"
 
-#include "client/file/file_order.h"
-#include "client/file/file_view.h"
+#include "client/file/flush_batch.h"
 
 /* The content of the new file. */
 struct content {
@@ -38,7 +37,7 @@ static int write_content(struct file *file,
 {
     const struct file_view *view = file_view(file);
     struct file_meta *meta = view->store->config.meta;
-    const struct file_write write = {
+    struct file_write write = {
         .ino = ino,
         .extents = content->extents,
         .n_extents = content->n_extents,
@@ -50,8 +49,9 @@ static int write_content(struct file *file,
                                         .n_writes = 1,
                                         .is_promised = true };
     struct file_attr attr;
-    int rc = meta->commit(meta, &commit, &attr);
+    int rc = file_commit_head(meta, commit, &write, &attr);
 
+    rc = rc != 0 ? rc : meta->commit(meta, &commit, &attr);
     return rc == 0 && attr.is_nameless ? -ENOENT : rc;
 }
 

@@ -170,7 +170,9 @@ struct flush_result file_flush_waiting(struct file *file,
     return result;
 }
 
-int file_store_commit_older(struct file *file, uint64_t *ret_last)
+/* With `joins`, the file is flushed together with the older ones, if there are
+ * any. They then share their sync and their commit. */
+static int commit_older(struct file *file, bool joins, uint64_t *ret_last)
 {
     struct file_store *store = file->store;
     struct file_selection wanted = { .shard = file_shard(file),
@@ -195,11 +197,16 @@ int file_store_commit_older(struct file *file, uint64_t *ret_last)
     list = file_list_collect(store, wanted);
     *ret_last = list.last;
     if (list.n > 0 && list.files[list.n - 1] == file &&
-        (list.n == 1 || !file->order.is_interleaved)) {
+        (list.n == 1 || !(joins || file->order.is_interleaved))) {
         file_put(list.files[--list.n]); /* the caller flushes it */
     }
     rc = flush_list(store, list, HOW_COMMIT, LOG_WAIT_BRIEF).error;
     return file_error_is_transient(rc) ? rc : 0;
+}
+
+int file_store_commit_older(struct file *file, uint64_t *ret_last)
+{
+    return commit_older(file, false, ret_last);
 }
 
 /* No lock is held. */
@@ -210,7 +217,8 @@ static struct flush_result flush_in_order(struct file *file, enum flush_how how)
     for (unsigned i = 0; i < ATTEMPTS_MAX && result.outcome == FLUSH_POSTPONED;
          i++) {
         uint64_t last;
-        int rc = file_store_commit_older(file, &last);
+        int rc = commit_older(
+            file, i == 0 && how == HOW_COMMIT && !file_has_failed(file), &last);
 
         result = rc == 0 ? flush_alone(file, last, how) : flush_result_of(rc);
     }
@@ -296,6 +304,40 @@ static void limit_backlog(struct file_store *store, uint32_t shard)
     }
 }
 
+/* At the first close, which has promised the file's data. Begin to store the
+ * rest of a file that fills a stripe, so that the nodes take it while the
+ * program writes its next file. Smaller ones wait: they may be packed, or be
+ * removed. */
+static void send_rest_locked(struct file *file)
+{
+    struct log_object *object = file->log.current;
+
+    if (object == NULL) {
+        return;
+    }
+    (void)log_object_ref(object);
+    if (log_object_size(object) >= file->store->env.stripe_length) {
+        stripe_log_seal(&file->log);
+        log_object_push(object, false);
+    } else if (object->env->is_large) {
+        stripe_log_seal(&file->log); /* it no longer counts as a stream */
+    }
+    log_object_unref(object);
+}
+
+/* Files that are copied together tend to have similar sizes. After one that has
+ * filled a stripe, the next new one is therefore written as a stream. */
+static void note_size_locked(const struct file *file)
+{
+    struct file_store *store = file->store;
+
+    if (file->active.map.bytes > 0 && !file->is_closed) {
+        store->has_large_files =
+            file->view.attr.allocated + file->active.map.bytes >=
+            store->env.stripe_length;
+    }
+}
+
 int file_close(struct file *file)
 {
     bool is_promised;
@@ -309,7 +351,11 @@ int file_close(struct file *file)
         return rc;
     }
     (void)pthread_mutex_lock(&file->lock);
+    note_size_locked(file);
     is_promised = file_promise_locked(file);
+    if (is_promised && !file->is_closed) {
+        send_rest_locked(file);
+    }
     if (is_promised) {
         file->is_closed = true;
         if (file_is_dirty(file)) {
@@ -364,13 +410,12 @@ static int defer_commit(struct file *file)
     return item.result.outcome == FLUSH_RESTART ? 0 : item.result.error;
 }
 
-/* The version that an op may await, or 0. Data that is inline anyway is
- * deferred at less cost. */
+/* The version that an op may await, or 0. */
 static uint64_t promised_version(struct file *file)
 {
     LOCK_GUARD(&file->order.flush_lock);
     LOCK_GUARD(&file->lock);
-    return file->active.n_objects > 0 && file->lost_error == 0 && !file->is_gone
+    return file->active.map.count > 0 && file->lost_error == 0 && !file->is_gone
                ? file_promise_version_locked(file)
                : 0;
 }

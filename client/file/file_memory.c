@@ -24,12 +24,17 @@
  * parity of ec:4+2, that is a quarter of the write memory. */
 #define ROUND_PART 16
 
+/* It also begins once so many closed files are pending, which fill a message.
+ * The shards then work while the program does, and not after it. */
+#define ROUND_FILES 128u
+
 /* How long to wait for buffers that the network still holds. */
 #define RELEASE_WAIT_MS 1000
 
 static bool is_round_due(const struct file_store *store)
 {
-    return store->written_size >= store->config.cache_size / ROUND_PART;
+    return store->written_size >= store->config.cache_size / ROUND_PART ||
+           (store->written_size > 0 && store->n_left >= ROUND_FILES);
 }
 
 void file_memory_note_write(struct file_store *store, size_t length)

@@ -26,8 +26,10 @@
  * 5. Those for another shard are kept first, and those for the same shard join
  *    the flush (file_list.c).
  * 6. A file with changes both before and after a promise is *interleaved*, and
- *    needs the same message. If that is too small, or a flush has already
- *    chosen its files, the later change waits until the promises are kept.
+ *    needs the same message. Such files, and those that became dirty between
+ *    their changes, form a *chain*, which no batch divides (flush_list.c). If a
+ *    chain would grow too large, or a flush has already chosen its files, the
+ *    later change waits until the promises are kept.
  * 7. It also waits until that flush has succeeded, because a retry takes the
  *    file's newer data too, but no further files. */
 #include "client/file/file_order.h"
@@ -113,10 +115,30 @@ void file_order_renew_locked(struct file_order *order)
 
 /* ------------------------------------------------------------------ changes */
 
-/* Whether one commit can have all dirty files of this one's shard, and the
- * ops that have been deferred since they became dirty. */
+/* The `since` of the first file in the chain that this one would join. */
+static uint64_t chain_start_locked(const struct file_order *order)
+{
+    uint64_t start = order->since;
+    uint64_t before;
+
+    do {
+        const struct file_order *other;
+
+        before = start;
+        TAILQ_FOREACH (other, &order->store->dirty, dirty_link) {
+            if (other->is_interleaved && other->op_position >= start) {
+                start = MIN(start, other->since);
+            }
+        }
+    } while (start < before);
+    return start;
+}
+
+/* Whether one commit can have the files of this one's shard that are dirty
+ * since `start` or later, and the ops that have been deferred since. */
 static bool fits_one_commit_locked(const struct file_order *order,
-                                   const struct session_order *now)
+                                   const struct session_order *now,
+                                   uint64_t start)
 {
     const struct file_store *store = order->store;
     size_t room = now->has_few_ops && store->promised <= FEW_BYTES
@@ -126,8 +148,12 @@ static bool fits_one_commit_locked(const struct file_order *order,
     uint32_t pool = file_pool(order->file);
 
     TAILQ_FOREACH (other, &store->dirty, dirty_link) {
-        uint32_t other_pool = file_pool(other->file);
+        uint32_t other_pool;
 
+        if (other->since < start) {
+            continue;
+        }
+        other_pool = file_pool(other->file);
         if (object_pool_shard(other_pool) != object_pool_shard(pool)) {
             continue;
         }
@@ -152,7 +178,8 @@ static bool follow(struct file_order *order, const struct session_order *now)
                        now->shard == file_shard(order->file);
 
     if (order->is_frozen || order->may_retry ||
-        (interleaves && !fits_one_commit_locked(order, now))) {
+        (interleaves &&
+         !fits_one_commit_locked(order, now, chain_start_locked(order)))) {
         return false;
     }
     order->follows = MAX(order->follows, now->last);

@@ -43,6 +43,16 @@ static uint64_t space_for(const struct pending *pending)
     return pending_is_empty(pending) ? 0 : SESSION_PROMISE_BYTES + bytes;
 }
 
+/* Data that replaces any must fit one commit, so that a crash leaves the old
+ * data or the new. */
+static bool may_commit_in_parts_locked(const struct file *file)
+{
+    return !file_view_is_destroyed_by(&file->view, &file->active) &&
+           !file_view_is_destroyed_by(&file->view, &file->flushing) &&
+           session_feature_level(file->store->config.session,
+                                 file_shard(file)) >= FEATURE_LEVEL_RECEIPTS;
+}
+
 /* Whether nothing but a lack of granted space can keep the pending data from
  * being committed. If so, it is pinned. */
 static bool is_certain_locked(struct file *file)
@@ -56,7 +66,8 @@ static bool is_certain_locked(struct file *file)
         return false;
     }
     return logged == 0 ||
-           (logged <= LOG_KEPT_MAX &&
+           ((logged <= FLUSH_INLINE_MAX ||
+             (logged <= LOG_KEPT_MAX && may_commit_in_parts_locked(file))) &&
             log_outage_is_excluded(&store->outage, store->config.objio) &&
             pending_pin(&file->active) && pending_pin(&file->flushing));
 }
@@ -121,7 +132,7 @@ bool file_is_pinned_locked(const struct file *file)
 bool file_outgrows_promise_locked(const struct file *file, size_t length)
 {
     return file_is_pinned_locked(file) &&
-           logged_bytes_locked(file) + length > LOG_KEPT_MAX;
+           logged_bytes_locked(file) + length > FLUSH_INLINE_MAX;
 }
 
 void file_trim_promise_locked(struct file *file)
@@ -169,7 +180,7 @@ static bool pin(struct file *file)
 {
     uint64_t limit = log_outage_is_likely(&file->store->outage)
                          ? FILE_INLINE_WRITE_MAX
-                         : LOG_KEPT_MAX;
+                         : FLUSH_INLINE_MAX;
 
     LOCK_GUARD(&file->lock);
     if (file_is_stuck(file) || file->storing_since_ms != 0 ||

@@ -323,6 +323,7 @@ void file_take(struct flush_item *item, enum flush_how how, enum log_wait *wait)
     item->is_inline = choose_inline_locked(how, file);
     item->is_open = file->n_writers > 0;
     item->is_promised = file->flushing.promised > 0;
+    item->base_version = file->base.data_version;
     item->is_pinned = file->flushing.is_pinned;
     item->destroys = file_view_is_destroyed_by(&file->view, &file->flushing);
     if (item->destroys) {
@@ -423,6 +424,16 @@ static bool has_missed_locked(const struct file *file,
                               const struct file_attr *attr)
 {
     return attr->is_nameless && file->is_sent_late && is_wanted_locked(file);
+}
+
+/* The new version must not be taken for the result of the remaining commit. */
+void file_head_committed(struct file *file, const struct file_attr *attr)
+{
+    LOCK_GUARD(&file->lock);
+    file_view_drop_layout(&file->view);
+    file_view_set_attr(&file->view, attr);
+    file->ticket_version = attr->data_version;
+    file_record_locked(file);
 }
 
 void file_committed(struct file *file,

@@ -49,6 +49,7 @@ struct file_store {
     _Atomic uint64_t recorded_size REBUILT; /* the sum over the files */
     _Atomic uint64_t written_size HINT;     /* see file_memory.c */
     _Atomic uint64_t closed_since HINT;     /* of the latest promised file */
+    _Atomic bool has_large_files HINT;      /* the latest closed file was one */
     int64_t trim_ms HINT; /* when writeback trims the ledger */
     struct worker writeback;
     _Atomic int64_t delayed_ms HINT; /* when an fsync last met closed files */

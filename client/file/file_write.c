@@ -62,12 +62,15 @@ enum place {
     PLACE_UNKNOWN, /* depends on the layout, which must be loaded */
 };
 
-/* Whether a shard has moved the data into its object, as it does to pack small
- * files. */
+/* Whether the data of a small file is in a pack: that of a shard, or a
+ * committed object that is too large to be the file's own. */
 static bool is_packed(const struct source *source)
 {
-    return source->log == NULL &&
-           object_id_session(&source->info.id) == OBJECT_SESSION_SHARD;
+    if (source->log != NULL && !source->log->committed) {
+        return false;
+    }
+    return object_id_session(&source->info.id) == OBJECT_SESSION_SHARD ||
+           source->info.size > FILE_INLINE_MAX;
 }
 
 /* The file is small only if all its data is in memory or packed. */
@@ -184,6 +187,7 @@ static int move_small(struct file *file)
 static bool is_stream(const struct file *file)
 {
     return file->is_stream ||
+           (file_is_new_locked(file) && file->store->has_large_files) ||
            MAX(file->log.size, file->log.previous_size) >= STREAM_SIZE_MIN;
 }
 

@@ -65,7 +65,7 @@ static void place_commit(const struct flush *flush, struct flush_item *item)
     uint64_t rename =
         item->is_taken && item->is_promised
             ? session_awaiting(flush->store->config.session, item->view->ino,
-                               item->basis.data_version)
+                               item->base_version)
             : 0;
 
     item->is_awaited = rename != 0;

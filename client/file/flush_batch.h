@@ -13,6 +13,9 @@
 /* A synced or deferred commit of at most this many bytes has them inline. */
 #define FILE_INLINE_WRITE_MAX (64u << 10)
 
+/* The inline data of one commit. More takes several: see file_commit_head(). */
+#define FLUSH_INLINE_MAX (4u << 20)
+
 /* One file of a batch. All files must belong to the same shard. */
 struct flush_item {
     struct file *file;        /* borrowed; its flush_lock is held */
@@ -29,10 +32,13 @@ struct flush_item {
     bool is_open;     /* see file_add_writer() */
     bool is_dropped;  /* the file is removed, and its data was not stored */
     struct file_basis basis;
+    uint64_t base_version; /* of the file before any of this data */
 
     /* Set by the later steps. */
-    bool is_awaited;      /* see session_awaiting() */
-    uint64_t op_position; /* of its commit */
+    bool is_awaited;       /* see session_awaiting() */
+    uint64_t op_position;  /* of its commit */
+    bool is_small_packed;  /* the pack has a copy of its small buffer */
+    uint64_t small_offset; /* of that copy */
     size_t first_extent;
     size_t n_extents;
     struct commit_ticket *ticket; /* borrowed, if its commit is in doubt */
@@ -100,3 +106,13 @@ struct flush_load {
 };
 
 struct flush_load file_add_load(struct file *file, struct flush_load sum);
+
+/* Commit the first extents of an inline write in commits of their own, until
+ * the rest is within FLUSH_INLINE_MAX, and remove them from `write`. `commit`
+ * is the one that will have that rest. `*ret_attr` is set only if any was
+ * committed. Errors: those of file_meta.commit(); some extents may then be
+ * committed */
+MUST_CHECK int file_commit_head(struct file_meta *meta,
+                                struct file_commit commit,
+                                struct file_write *write,
+                                struct file_attr *ret_attr);

@@ -76,23 +76,32 @@ static uint32_t name_object(struct flush *flush, struct flush_object *object)
     return object->info_index - (uint32_t)commits->first_info;
 }
 
+/* Commit an extent whose bytes are at `offset` in the object. */
+static int emit_stored(struct flush *flush,
+                       const struct map_extent *mapped,
+                       struct flush_object *object,
+                       uint64_t offset)
+{
+    const struct extent extent = { .offset = mapped->offset,
+                                   .length = mapped->length,
+                                   .object_offset = offset,
+                                   .object = name_object(flush, object),
+                                   .source = &object->log->source };
+
+    assert(object->log->is_synced); /* W7 */
+    return emit(flush, &extent);
+}
+
 /* Commit an extent of the map. */
 static int emit_mapped(struct flush *flush, const struct map_extent *mapped)
 {
     struct flush_object *object = flush_object_of(flush, mapped->source);
-    struct extent extent = { .offset = mapped->offset,
-                             .length = mapped->length,
-                             .object_offset = mapped->source_offset };
 
     assert(object->is_live);
-    if (object->is_packed) {
-        extent.object_offset += object->pack_offset;
-        object = &flush->objects[flush->pack_index];
-    }
-    assert(object->log->is_synced); /* W7 */
-    extent.object = name_object(flush, object);
-    extent.source = &object->log->source;
-    return emit(flush, &extent);
+    return object->is_packed
+               ? emit_stored(flush, mapped, &flush->objects[flush->pack_index],
+                             object->pack_offset + mapped->source_offset)
+               : emit_stored(flush, mapped, object, mapped->source_offset);
 }
 
 /* Commit an extent of the item's map, in the form that suits its source. */
@@ -104,6 +113,10 @@ static int emit_pending(struct flush *flush,
 
     if (mapped->source->log != NULL && !item->is_inline) {
         return emit_mapped(flush, mapped);
+    }
+    if (item->is_small_packed && flush->pack->is_synced) {
+        return emit_stored(flush, mapped, &flush->objects[flush->pack_index],
+                           item->small_offset + mapped->source_offset);
     }
     for (uint64_t at = 0; rc == 0 && at < mapped->length;) {
         const struct extent piece = pending_inline_piece(mapped, at);
@@ -280,10 +293,14 @@ static bool has_object_of_lost_session(const struct flush *flush)
 }
 
 /* The shard has refused a commit as stale. Returns whether another attempt may
- * succeed, with the bytes under new ids. */
+ * succeed: alone, or with the bytes under new ids. */
 static bool recover_stale(const struct flush *flush, struct flush_item *item)
 {
-    if (flush->n_items > 1 || item->is_dropped || item->was_refused) {
+    if (flush->n_items > 1) {
+        return true; /* each file finds out on its own whether it is the cause
+                      */
+    }
+    if (item->is_dropped || item->was_refused) {
         return false;
     }
     for (size_t i = 0; i < flush->n_objects; i++) {
@@ -405,11 +422,35 @@ static int allocate(struct flush *flush, size_t n)
                : -ENOMEM;
 }
 
+/* The head takes only those ops with it that precede all of the file's data. */
+static int submit_head(const struct flush *flush)
+{
+    struct flush_commits *commits = flush->commits;
+    const struct flush_item *item = commits->items[0];
+    struct file_commit commit = commits->parts->commit;
+    struct file_attr attr = { .data_version = 0 };
+    int rc;
+
+    commit.op_position = MIN(commit.op_position, item->order->since);
+    rc = file_commit_head(flush->store->config.meta, commit, commits->writes,
+                          &attr);
+    if (attr.data_version != 0) {
+        file_head_committed(item->file, &attr);
+    }
+    return rc;
+}
+
 static void submit(const struct flush *flush)
 {
     struct file_meta *meta = flush->store->config.meta;
     struct file_commit_part *parts = flush->commits->parts;
 
+    if (flush->n_items == 1 && flush->items->is_inline) {
+        parts->rc = submit_head(flush);
+    }
+    if (parts->rc != 0) {
+        return;
+    }
     if (flush->commits->n_parts > 1 ||
         parts->commit.op_position < flush->op_position) {
         meta->commit_parts(meta, parts, flush->commits->n_parts,

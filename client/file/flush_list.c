@@ -22,10 +22,11 @@ struct choice {
     struct flush_item *items; /* borrowed */
     size_t n_items;
     struct flush_load load;
-    uint64_t oldest;     /* `since` of its files */
-    uint64_t limit;      /* files that became dirty later are excluded */
-    uint64_t skipped;    /* another such limit: `since` of the skipped files */
-    uint64_t last;       /* for file_order_freeze() */
+    uint64_t oldest;  /* `since` of its files */
+    uint64_t limit;   /* files that became dirty later are excluded */
+    uint64_t skipped; /* another such limit: `since` of the skipped files */
+    uint64_t last;    /* for file_order_freeze() */
+    size_t chain_end; /* the index after the latest chain that it has begun */
     bool is_interleaved; /* one of its files is */
     bool may_wait; /* for a busy file, which an interleaved one may follow */
 };
@@ -61,6 +62,12 @@ enum fit {
     FIT_END,    /* the batch ends before it */
 };
 
+static bool is_within_bounds(struct flush_load load)
+{
+    return load.n_extents <= BATCH_EXTENTS_MAX &&
+           load.inline_size <= BATCH_INLINE_MAX;
+}
+
 static enum fit lock_next(const struct choice *choice, struct file *file)
 {
     struct file_order *order = file_order(file);
@@ -78,12 +85,52 @@ static enum fit lock_next(const struct choice *choice, struct file *file)
          !choice->is_interleaved)) {
         return FIT_OTHER;
     }
-    if (sum.n_extents > BATCH_EXTENTS_MAX ||
-        sum.inline_size > BATCH_INLINE_MAX) {
+    if (!is_within_bounds(sum)) {
         return FIT_END;
     }
     return pthread_mutex_trylock(&order->flush_lock) == 0 ? FIT_LOCKED
                                                           : FIT_BUSY;
+}
+
+/* Whether the batch has room for the whole chain (file_order.c) that begins
+ * with files[first], if one does. It always has room for its first. */
+static bool admit_chain(struct choice *choice,
+                        struct file *const *files,
+                        size_t first,
+                        size_t n)
+{
+    uint32_t shard = file_shard(files[first]);
+    uint64_t end = file_order(files[first])->since;
+    struct flush_load sum = choice->load;
+    size_t n_files = choice->n_items;
+    bool is_chain = false;
+    size_t i = first;
+
+    if (first < choice->chain_end || end == OP_POSITION_NONE) {
+        return true;
+    }
+    for (; i < n; i++) {
+        const struct file_order *order =
+            files[i] != NULL ? file_order(files[i]) : NULL;
+
+        if (order == NULL || order->since == OP_POSITION_NONE ||
+            file_shard(files[i]) != shard) {
+            continue;
+        }
+        if (order->since > end) {
+            break;
+        }
+        if (order->is_interleaved) {
+            is_chain = true;
+            end = MAX(end, order->op_position);
+        }
+        sum = file_add_load(files[i], sum);
+        n_files++;
+    }
+    choice->chain_end = i;
+    return !is_chain || choice->n_items == 0 ||
+           (end <= MIN(choice->limit, choice->skipped) &&
+            n_files <= FLUSH_FILES_MAX && is_within_bounds(sum));
 }
 
 /* In reverse, so that a thread that waits for the first finds all unlocked. */
@@ -117,6 +164,9 @@ static struct file **try_batch(struct file **files,
             files[i] = NULL;
             *ret_has_stalled = true;
             continue;
+        }
+        if (!admit_chain(choice, files, i, n)) {
+            break;
         }
         if (choice->n_items == 0) {
             shard = file_shard(file);

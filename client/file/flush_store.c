@@ -1,5 +1,6 @@
 /* The step of a flush that puts its data on the nodes, and makes it durable. */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "common/feature.h"
 
@@ -10,16 +11,31 @@
 #define PACK_OBJECT_MAX (256u << 10)
 #define PACK_TOTAL_MAX  (8u << 20)
 
+/* Smaller files stay inline even beside a pack. */
+#define SMALL_PACKED_MIN 512u
+
+/* That of the file's present policy, with ordinary blocks; NULL without memory.
+ */
+static const struct log_env *pack_env(const struct flush *flush,
+                                      const struct flush_item *item)
+{
+    const struct log_env *env = file_store_env(
+        flush->store,
+        file_store_resolve(flush->store, file_policy(item->file)));
+
+    return env != NULL ? log_env_fit(env) : NULL;
+}
+
 static int pack_object(struct flush *flush, struct flush_object *object)
 {
     const uint8_t *data;
     size_t length;
     uint64_t size;
-    const struct log_env *env = log_env_fit(object->log->env);
+    const struct log_env *env = pack_env(flush, object->item);
     int rc = 0;
 
     if (!log_object_is_short(object->log, &data, &length) ||
-        length > PACK_OBJECT_MAX || env->is_large ||
+        length > PACK_OBJECT_MAX || env == NULL ||
         (flush->pack != NULL && flush->pack->env != env)) {
         return 0;
     }
@@ -50,8 +66,34 @@ static bool may_pack(const struct flush *flush, const struct flush_item *item)
                 FEATURE_LEVEL_NARROW);
 }
 
+/* Inline data is written several times on each replica of its shard, and is
+ * then packed after all. So small files join a pack that is stored anyway. If
+ * that fails, they still go inline, and thus never depend on the nodes. */
+static void pack_small_files(struct flush *flush)
+{
+    const struct log_env *env = flush->pack->env;
+
+    for (size_t i = 0; i < flush->n_items; i++) {
+        struct flush_item *item = &flush->items[i];
+        const struct pending *pending = item->view->flushing;
+
+        if (!item->is_taken || !flush_item_is_ok(item) || item->is_dropped ||
+            item->is_inline || pending->small_size < SMALL_PACKED_MIN ||
+            pending->map.bytes != pending->small_size ||
+            pending->n_objects > 0 || !may_pack(flush, item) ||
+            log_object_size(flush->pack) + pending->small_size >
+                MIN(PACK_TOTAL_MAX, env->object_size_max) ||
+            pack_env(flush, item) != env) {
+            continue;
+        }
+        item->is_small_packed =
+            log_object_append(flush->pack, pending->small->buf->data,
+                              pending->small_size, &item->small_offset) == 0;
+    }
+}
+
 /* Pack the short objects of several files into one. Objects that cannot be
- * packed, such as those of a file's previous policy, are stored separately. So
+ * packed, such as those of another policy, are stored separately. So
  * are those whose flush has failed before: each pack has a new id, so retries
  * with packs would fill the nodes that have space (W4). */
 static void pack_objects(struct flush *flush)
@@ -67,6 +109,9 @@ static void pack_objects(struct flush *flush)
     }
     if (flush->pack == NULL) {
         return;
+    }
+    if (rc == 0) {
+        pack_small_files(flush);
     }
     log_object_seal(flush->pack);
     if (log_object_size(flush->pack) > 0 && rc == 0) {

@@ -340,6 +340,7 @@ unit_tests = {
   'storaged/state/test_superblock.c': [],
   '../sim/mount/test_mount_fencing.c': mount_sim,
   '../sim/mount/test_mount_promises.c': mount_sim + ['sim/mount/pair_sim.c'],
+  '../sim/mount/test_mount_copies.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_replace.c': mount_sim,
   '../sim/mount/test_mount_replay.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_tools.c': mount_sim + ['sim/mount/pair_sim.c'],
@@ -441,6 +442,7 @@ wrapped += { 'mount_progress': wrapped['mount_order'] + [
 wrapped += { 'mount_turns': wrapped['mount_order'] }
 wrapped += { 'mount_writes': wrapped['mount_order'] }
 wrapped += { 'mount_cross': wrapped['mount_order'] }
+wrapped += { 'mount_copies': wrapped['mount_order'] }
 wrapped += { 'mount_replace': wrapped['mount_order'] }
 wrapped += { 'mount_appends': wrapped['mount_sim'] }
 wrapped += { 'mount_locks': wrapped['mount_sim'] }

@@ -18,6 +18,7 @@
 #include "tests/sim/mount/space_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
+#include "client/data/stripe_log.h"
 #include "client/fs/client.h"
 #include "client/meta/session_promise.h"
 
@@ -165,7 +166,7 @@ END_TEST
 START_TEST(a_close_commits_what_the_mount_no_longer_has)
 {
     begin();
-    OK(pair_put(writer, "new", 'n', 5 * MIB));
+    OK(pair_put(writer, "new", 'n', LOG_KEPT_MAX + MIB));
     ck_assert(!file_store_has_closed(pair_client(writer)->files));
     pair_end();
 }

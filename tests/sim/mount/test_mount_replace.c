@@ -177,7 +177,7 @@ START_TEST(the_old_file_survives_a_rejected_commit)
     begin(sizes[_i]);
     replace('1');
     spoils_commits = true;
-    ck_assert_int_eq(sync_writer(), size > FILE_INLINE_MAX ? -EFBIG : -EIO);
+    ck_assert_int_eq(sync_writer(), -EFBIG);
     spoils_commits = false;
     check(writer, "f", '0');
     check(other, "/d/f", '0');

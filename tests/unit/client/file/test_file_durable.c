@@ -10,8 +10,6 @@
 #include "tests/lib/file_fixture.h"
 #include "tests/run_suite.h"
 
-#include "client/data/stripe_log.h"
-
 #define STRIPE ((size_t)1 << 20)
 #define NEW    (bytes + 4 * STRIPE) /* differs from what write_at() writes */
 
@@ -101,7 +99,7 @@ static int (*const flushes[])(struct file *) = {
 
 #define N_FLUSHES (sizeof flushes / sizeof flushes[0])
 
-static const size_t sizes[] = { STRIPE, LOG_KEPT_MAX + STRIPE, LONG_SIZE };
+static const size_t sizes[] = { STRIPE, 5 * STRIPE, LONG_SIZE };
 
 #define N_SIZES (sizeof sizes / sizeof sizes[0])
 
