@@ -5,7 +5,7 @@
 on_disk=1 # tmpfs has no user xattrs before Linux 6.6
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
-short_form_cluster 3 2
+short_form_cluster 1 2
 
 mkdir "$work"/{cluster,local}
 mount -t tmpfs -o size=4g gabion-test "$work/cluster" # syncs would take most of the time
