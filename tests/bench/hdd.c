@@ -63,13 +63,14 @@ struct undo {
 
 static double seek_ms = 8, flush_ms = 10, rate = 200, slow = 1;
 static double hung_until_ms, free_at_ms, busy_ms;
-static size_t counts[3], bytes[3], n_seeks, n_queued;
+static size_t counts[3], bytes[3], n_seeks, n_queued, n_lost_sectors;
 static struct request queue[QUEUE_MAX], current;
 static off_t disk_size, head, cached_from;
 static bool is_dirty, is_off;
 static char *platter;
 static struct sector *sectors;
 static struct undo *undos;
+static struct undo *spare_undos; /* reused, which avoids page faults */
 
 static double now_ms(void)
 {
@@ -147,15 +148,24 @@ static void charge(void)
     bytes[current.kind] += current.size;
 }
 
+static struct undo *take_undo(void)
+{
+    struct undo *undo = spare_undos;
+
+    if (undo != NULL) {
+        spare_undos = undo->next;
+    } else if ((undo = malloc(sizeof *undo)) == NULL) {
+        abort();
+    }
+    return undo;
+}
+
 static void store(const char *data, size_t size, size_t offset)
 {
     for (size_t i = offset / SECTOR; i * SECTOR < offset + size; i++) {
         if (!sectors[i].is_volatile) {
-            struct undo *undo = malloc(sizeof *undo);
+            struct undo *undo = take_undo();
 
-            if (undo == NULL) {
-                abort();
-            }
             undo->next = undos;
             undo->index = i;
             memcpy(undo->bytes, platter + i * SECTOR, SECTOR);
@@ -177,10 +187,12 @@ static void drain(double percent)
         /* NOLINTNEXTLINE(concurrency-mt-unsafe): there is one thread */
         if (erand48(seed) * 100 >= percent) {
             memcpy(platter + undo->index * SECTOR, undo->bytes, SECTOR);
+            n_lost_sectors++;
         }
         sectors[undo->index].is_volatile = false;
         undos = undo->next;
-        free(undo);
+        undo->next = spare_undos;
+        spare_undos = undo;
     }
 }
 
@@ -337,9 +349,9 @@ static void on_read(fuse_req_t req,
     }
     (void)snprintf(text, sizeof text,
                    "reads=%zu writes=%zu flushes=%zu seeks=%zu read_bytes=%zu "
-                   "written_bytes=%zu busy_ms=%.0f\n",
+                   "written_bytes=%zu lost_sectors=%zu busy_ms=%.0f\n",
                    counts[READ], counts[WRITE], counts[FLUSH], n_seeks,
-                   bytes[READ], bytes[WRITE], busy_ms);
+                   bytes[READ], bytes[WRITE], n_lost_sectors, busy_ms);
     fuse_reply_buf(req, text, offset == 0 ? MIN(strlen(text), size) : 0);
 }
 

@@ -13,7 +13,7 @@
 #       cut=PERCENT              a power cut, which this share of the unflushed sectors survives
 #       power=1                  ends the power cut, during which all requests fail
 #       readahead=128            the kernel's, in KiB, for files that are opened later
-#   hdd.sh stats DIR             counts of requests, seeks and bytes; busy_ms is as for slow=1
+#   hdd.sh stats DIR             counts of requests, seeks, bytes and sectors lost in cuts; busy_ms is as for slow=1
 #   hdd.sh remount DIR           empty the kernel's caches of this disk; no file may be open
 #   hdd.sh down DIR
 #

@@ -91,6 +91,15 @@ class Disk:
         self._is_stalled = True
         self._set(f"slow={factor}")
 
+    def delay_flushes(self) -> None:
+        """Take as long as an SSD, so that a cut often finds writes in the device's cache."""
+        for setting in ("seek=0", "rate=2000", "flush=2", "slow=1"):
+            self._set(setting)
+
+    def count_lost_sectors(self) -> int:
+        """Return how many sectors the cuts have dropped from the device's write cache."""
+        return int((self._device / "control").read_text().partition("lost_sectors=")[2].split()[0])
+
     def hang(self) -> None:
         """Complete no request. The time limit frees the processes of a test that was killed."""
         self._is_stalled = True

@@ -4,7 +4,8 @@ import signal
 from collections.abc import Sequence
 from pathlib import Path
 
-from .process import Failure, Word, capture, run, send_signal, spawn, wait_clear, wait_exit
+from .process import (Failure, Word, capture, run, send_signal, signal_group, spawn, wait_clear,
+                      wait_exit)
 
 
 class Mount:
@@ -15,16 +16,17 @@ class Mount:
         self.name = directory.name
         self.path = directory / "mnt"
         self.log = directory / "log"
+        self.options = options  # for the next start
         self.path.mkdir(parents=True)
         self._command = (*prefix, "env", f"XDG_STATE_HOME={directory}/state",
-                         build / "fusefs/gabion-fusefs", "-f", source, self.path, "-o", options)
+                         build / "fusefs/gabion-fusefs", "-f", source, self.path)
         self._process: asyncio.subprocess.Process | None = None
 
     async def start(self) -> None:
         """Mount. Retry while the cluster is unavailable."""
         async def problem() -> str | None:
             if not self.is_running():
-                self._process = await spawn(*self._command, log=self.log)
+                self._process = await spawn(*self._command, "-o", self.options, log=self.log)
             return None if self._is_mounted() else f"{self.name} is not mounted"
 
         await wait_clear(problem, 120, interval=0.1)
@@ -55,6 +57,10 @@ class Mount:
 
     def signal(self, number: int) -> None:
         send_signal(self._process, number)
+
+    def signal_all(self, number: int) -> None:
+        """With respawn, this reaches both the client and its parent."""
+        signal_group(self._process, number)
 
     def is_running(self) -> bool:
         return self._process is not None and self._process.returncode is None

@@ -58,6 +58,13 @@ def send_signal(child: asyncio.subprocess.Process | None, number: int) -> None:
             os.kill(child.pid, number)
 
 
+def signal_group(child: asyncio.subprocess.Process | None, number: int) -> None:
+    """Signal a child of spawn() and its descendants, unless it has exited."""
+    if child is not None and child.returncode is None:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(child.pid, number)
+
+
 async def wait_exit(child: asyncio.subprocess.Process, seconds: float, name: str) -> int:
     """Wait for a child to exit. Return its exit status."""
     try:

@@ -55,6 +55,8 @@ endforeach
 test('sector_sweep', files('damage_sweep.sh'),
   args: [meson.project_build_root(), '--sectors', '20', '--sample', '12', '--jobs', '1'],
   depends: hdd, suite: 'extended', priority: 40, timeout: 600)
+test('power_cuts', files('power_cuts.sh'), args: [meson.project_build_root()],
+  depends: hdd, suite: 'extended', priority: 30, timeout: 600)
 # Its seven nodes and 27 programs need two cores.
 test('combined_faults', files('combined_faults.sh'), args: [meson.project_build_root()],
   depends: skew_clock, suite: 'extended', is_parallel: false, priority: 200, timeout: 600)
