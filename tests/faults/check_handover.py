@@ -18,7 +18,7 @@ class GuardedHistory(FileHistory):
                          if read.mount != change.mount and read.start > change.end),
                         default=math.inf)
         return [crash for crash in super()._find_threats(change, crashes)
-                if crash.mount is None or crash.start < passed_at]
+                if crash.is_of_nodes or crash.start < passed_at]
 
 
 def check_markers(ops: list[Op], crashes: list[Crash]) -> Iterator[str]:
@@ -37,8 +37,8 @@ def check_markers(ops: list[Op], crashes: list[Crash]) -> Iterator[str]:
 
 
 def _is_complete(read: Op, write: Op, crashes: list[Crash]) -> bool:
-    may_be_unreadable = any(crash.mount is None and crash.overlaps(write.start, read.end)
-                            for crash in crashes)
+    may_be_unreadable = any(crash.is_of_nodes and crash.mount == write.mount
+                            and crash.overlaps(write.start, read.end) for crash in crashes)
     offset = 0
     for run in read.runs:
         if (run.op, run.first) != (write.id, offset):
@@ -52,7 +52,8 @@ def check_database(history: FileHistory, crashes: list[Crash]) -> Iterator[str]:
     """A row that has been committed or read is never lost, and every row is whole."""
     inserts = {Run(op.id, 0, op.length): op for op in history.changes}
     proofs = {row: op for row, op in inserts.items() if op.ok}
-    may_be_unreadable = any(crash.mount is None and not op.ok and crash.overlaps(op.start, op.end)
+    may_be_unreadable = any(crash.is_of_nodes and crash.mount == op.mount and not op.ok
+                            and crash.overlaps(op.start, op.end)
                             for op in history.changes for crash in crashes)
     for read in sorted(history.reads, key=lambda op: op.end):
         if may_be_unreadable and read.runs == [Run(UNREADABLE, 0, 1)]:

@@ -39,7 +39,9 @@ def _may_be_gone(changes: list[Op], crashes: list[Crash]) -> bool:
 
 
 def _threatens(crash: Crash, op: Op) -> bool:
-    if crash.mount is None:
+    if crash.mount != op.mount:
+        return False
+    if crash.is_of_nodes:
         return op.kind in COPIES
     # A mount that dies has sent the changes of a directory in order, which protects gzip.
-    return op.kind in IMPORTS and crash.mount == op.mount and not crash.is_expiry
+    return op.kind in IMPORTS and not crash.is_expiry

@@ -214,7 +214,7 @@ class CombinedTest:
                 print(f"FAIL: {name}/{problem}", flush=True)
         n_files = await self._on_mount(audit.remove_unreadable, self._root / name, found)
         if n_files and not problems:
-            print(f"{name}: a power cut took unsynced new bytes of {n_files} files, as it may")
+            print(f"{name}: earlier mounts lost unsynced new bytes of {n_files} files, as they may")
         self._archive[name] = found
 
     async def _wait_repaired(self) -> None:

@@ -48,12 +48,15 @@ class Op:
 
 @dataclass(frozen=True)
 class Crash:
-    """A fault that may lose what is not synced: of one mount, or (None) of the nodes' disks."""
+    """A fault that may lose what one mount has not synced."""
 
     start: float
     end: float
-    mount: str | None
+    mount: str
     is_expiry: bool = False  # the mount has lost its session, but not its memory
+    # The mount lives, but nodes have lost unsynced blocks. That harms only the mounts of earlier
+    # releases, which commit new data before they sync it.
+    is_of_nodes: bool = False
 
     def overlaps(self, start: float, end: float) -> bool:
         return start < self.end and self.start < end
@@ -92,16 +95,16 @@ class FileHistory:
 
     def may_be_unreadable(self, change: Op) -> bool:
         """Whether the nodes may have lost the blocks of `change` after it was committed."""
-        return any(crash.mount is None for crash in self._threats[change.id])
+        return any(crash.is_of_nodes for crash in self._threats[change.id])
 
     def _find_threats(self, change: Op, crashes: list[Crash]) -> list[Crash]:
         if change.ok and change.synced:
             return []
         crashes = [crash for crash in crashes
-                   if crash.mount in (None, change.mount) and crash.end > change.start]
+                   if crash.mount == change.mount and crash.end > change.start]
         synced_at = min((op.end for op in self.changes if op.ok and op.synced
                          and op.mount == change.mount and op.start > change.end), default=math.inf)
         # An fsync covers earlier changes only if their mount has lived to see it.
-        if any(crash.mount is not None and crash.start < synced_at for crash in crashes):
+        if any(not crash.is_of_nodes and crash.start < synced_at for crash in crashes):
             return crashes
         return [crash for crash in crashes if crash.start < synced_at]

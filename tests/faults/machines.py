@@ -33,7 +33,7 @@ class Client:
     def __init__(self, host: Host, mount: Mount, seed: int, release: str) -> None:
         self.host = host
         self.mount = mount
-        self._release = release
+        self.release = release
         self.name = mount.name
         self._seed = seed
         self._round = ""
@@ -47,7 +47,7 @@ class Client:
 
     async def start_programs(self) -> None:
         """Start the programs that are not running."""
-        skipped = () if self._release == "current" else HANDOVER_WORKLOADS
+        skipped = () if self.release == "current" else HANDOVER_WORKLOADS
         await asyncio.gather(*(self._start(workload) for workload in WORKLOADS
                                if workload not in (*self._programs, *skipped)))
 
@@ -62,7 +62,7 @@ class Client:
                 raise Failure(f"the {workload} program on {self.name} has exit status {status}")
 
     def signal_programs(self, number: int, workloads: tuple[str, ...] = WORKLOADS) -> None:
-        if number == signal.SIGSTOP and self._release == "0.1":
+        if number == signal.SIGSTOP and self.release == "0.1":
             return  # any signal interrupts a close on its mounts, and this one cannot be blocked
         for workload in workloads:
             send_signal(self._programs.get(workload), number)
@@ -72,7 +72,7 @@ class Client:
         history = self._histories / f"{self.name}-{workload}-{number}.jsonl"
         program = await spawn(
             sys.executable, "-BS", "-m", "faults.workload", workload, self.mount.path / self._round,
-            self.name, str(number), str(self._seed), history, self._release,
+            self.name, str(number), str(self._seed), history, self.release,
             log=self._histories / "programs.log")
 
         async def problem() -> str | None:

@@ -226,8 +226,7 @@ class Nemesis:
         is_replaced = self.damaged in (None, server) and self._random.random() < 0.6
         if is_replaced:
             self.damaged = server
-        # Together with the loss of another disk, this can take blocks that were not synced.
-        with self._crash(None):
+        with self._crash_of_nodes():  # together with the loss of another disk
             async with self._hardware:
                 server.disk.cut()
         await self._sleep(1, self._random.choice((3, 3, 14)))
@@ -279,7 +278,7 @@ class Nemesis:
     async def power_cut(self) -> None:
         """All servers lose power at the same moment, while the mounts live on."""
         async with self._hardware:
-            with self._crash(None):
+            with self._crash_of_nodes():
                 for server in self._servers:
                     server.node.signal(signal.SIGSTOP)
                 for server in self._servers:
@@ -463,10 +462,18 @@ class Nemesis:
             await server.node.start()
 
     @contextlib.contextmanager
-    def _crash(self, mount: str | None, is_expiry: bool = False) -> Iterator[None]:
+    def _crash(self, mount: str, is_expiry: bool = False) -> Iterator[None]:
         start = time.monotonic()
         yield
         self.crashes.append(Crash(start, time.monotonic(), mount, is_expiry))
+
+    @contextlib.contextmanager
+    def _crash_of_nodes(self) -> Iterator[None]:
+        """The loss of unsynced blocks excuses nothing for the mounts of this release."""
+        start = time.monotonic()
+        yield
+        self.crashes += [Crash(start, time.monotonic(), client.name, is_of_nodes=True)
+                         for client in self._clients if client.release != "current"]
 
     @contextlib.asynccontextmanager
     async def _partitioned(self, host: Host, peers: list[Host]) -> AsyncIterator[None]:
