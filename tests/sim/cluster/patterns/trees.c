@@ -11,6 +11,9 @@
 #define SMALL_SIZE  500u
 #define MEDIUM_SIZE 20000u /* too large to stay inline */
 
+#define N_DOCUMENTS   200u
+#define DOCUMENT_SIZE 100000u
+
 typedef void file_maker(struct job *job, const char *path, size_t size);
 
 static void ensure_directory(struct job *job, const char *path)
@@ -67,6 +70,13 @@ static void rsync_file(struct job *job, const char *path, size_t size)
 static void rsync(struct job *job)
 {
     copy_tree(job, rsync_file);
+}
+
+static void rsync_documents(struct job *job)
+{
+    for (unsigned i = 0; i < N_DOCUMENTS; i++) {
+        rsync_file(job, job_path(job, "%u", i), DOCUMENT_SIZE);
+    }
 }
 
 static void checkout_file(struct job *job, const char *path, size_t size)
@@ -131,7 +141,11 @@ const struct pattern tree_patterns[] = {
     { "rsync-new", make_one, rsync,
       { {  25,  15 }, {  40,  25 }, {  40,  25 } } },
     { "rsync-over", cp, rsync,
-      { {  10,  10 }, {  40,  30 }, {  75, 140 }, {  85, 125 } } },
+      { {  25,  10 }, {  55,  30 }, {  60,  60 }, {  65,  80 } } },
+    { "rsync-documents-new", make_one, rsync_documents,
+      { { 300,  25 } } },
+    { "rsync-documents-over", rsync_documents, rsync_documents,
+      { { 170,  15 }, { 190,  35 } } },
     { "cp-over", cp, cp,
       { {  15,  10 }, {  80,  65 }, { 105, 195 } } },
     { "git-checkout", cp, checkout,
