@@ -20,10 +20,6 @@ void administrator_finish(void);
 /* Turn off and empty the trash of the programs' directory. */
 void administrator_end_trash(void);
 
-/* Remove the nodes that are to go. With `has_files`, lost files may prevent
- * that. */
-void node_commands_remove(bool has_files);
-
 /* Check that all data with two tiers becomes cold while no program runs. */
 void tier_commands_await_cold(void);
 

@@ -143,6 +143,8 @@ void faults_start(void)
     };
     const struct action_lane sessions = { "fault.sessions", session_faults,
                                           3 * SECOND, false, NULL };
+    const struct action_lane blackouts = { "fault.blackouts", blackout_faults,
+                                           SECOND / 2, false, NULL };
 
     for (size_t i = 0; i < sizeof lanes / sizeof *lanes; i++) {
         if (choose_flag(lanes[i].name, 80)) {
@@ -151,5 +153,8 @@ void faults_start(void)
     }
     if (choose_flag(sessions.name, 30)) {
         actions_start(&sessions);
+    }
+    if (choose_flag(blackouts.name, 15)) {
+        actions_start(&blackouts);
     }
 }

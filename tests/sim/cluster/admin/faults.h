@@ -16,6 +16,7 @@ void faults_start(void);
 /* ------------------------------------------------- for the tables of faults */
 
 extern const struct action node_faults[];
+extern const struct action blackout_faults[];
 extern const struct action mount_faults[];
 extern const struct action session_faults[];
 extern const struct action network_faults[];

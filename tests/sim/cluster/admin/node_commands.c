@@ -182,7 +182,7 @@ static void add_if_advised(const struct process *command,
 
 /* A drain is refused while too many other nodes count as dead, and once the
  * node is removed. */
-static void complete_removal(struct sim_node *node, bool has_files)
+static void complete_removal(struct sim_node *node)
 {
     int64_t until_ns = now_ns() + SETTLE_NS;
     const struct process *removal;
@@ -190,12 +190,6 @@ static void complete_removal(struct sim_node *node, bool has_files)
     while (
         (removal = gabion_run(SETTLE_NS, "node remove %u", node->id))->status !=
         0) {
-        /* operations.md. The other checks decide whether any may be lost. */
-        if (has_files &&
-            strstr(removal->last_error, "files are unreadable") != NULL) {
-            report_count("admin.removal_postponed");
-            return;
-        }
         if (now_ns() > until_ns) {
             sim_fail("node is not removed", "%s", removal->last_error);
         }
@@ -207,7 +201,7 @@ static void complete_removal(struct sim_node *node, bool has_files)
     discard(node);
 }
 
-void node_commands_remove(bool has_files)
+static void complete_removals(void)
 {
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         struct sim_node *node = &sim_cluster.nodes[i];
@@ -215,7 +209,7 @@ void node_commands_remove(bool has_files)
         if (!node->is_removed &&
             (node == leaving ||
              (node->is_lost && choose_flag("admin.remove_lost", 50)))) {
-            complete_removal(node, has_files);
+            complete_removal(node);
         }
     }
 }
@@ -273,7 +267,7 @@ void node_commands_finish(void)
     }
     services_await();
     tier_commands_finish();
-    node_commands_remove(true);
+    complete_removals();
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         replace_for_hard_mounts(&sim_cluster.nodes[i]);
     }

@@ -103,30 +103,77 @@ static bool cut_host(struct rng *rng)
     return fault_cut_power(fault_pick_node(rng)->process, POWER_EVENTS, rng);
 }
 
-static bool cut_all_hosts(struct rng *rng)
+/* Cut the power of the machines that are on. Returns their number, with those
+ * machines first in `machines`. */
+static unsigned cut_machines(struct machine **machines, unsigned n)
 {
-    struct machine *cut[HOSTS_MAX];
     unsigned n_cut = 0;
+
+    for (unsigned i = 0; i < n; i++) {
+        if (machines[i]->is_on) {
+            machine_cut_power(machines[i]);
+            machines[n_cut++] = machines[i];
+        }
+    }
+    return n_cut;
+}
+
+/* All hosts lose power at once, and so do the first `n_clients` clients. */
+static bool cut_together(unsigned n_clients, struct rng *rng)
+{
+    struct machine *cut[HOSTS_MAX + CLIENTS_MAX];
+    struct event *clients_down = NULL;
+    unsigned n = 0;
 
     if (!fault_catch(cluster_pick(rng)->process, rng)) {
         return false;
     }
-    trace(TRACE_STEPS, "fault: all hosts lose power");
+    trace(TRACE_STEPS, "fault: all hosts%s lose power",
+          n_clients > 0 ? " and clients" : "");
     for (unsigned i = 0; i < sim_cluster.n_hosts; i++) {
-        if (sim_cluster.hosts[i]->is_on) {
-            cut[n_cut++] = sim_cluster.hosts[i];
-            machine_cut_power(sim_cluster.hosts[i]);
-        }
+        cut[n++] = sim_cluster.hosts[i];
     }
+    for (unsigned i = 0; i < n_clients; i++) {
+        cut[n++] = mounts_get(i)->machine;
+    }
+    if (n_clients > 0) {
+        clients_down = event_begin(EVENT_MOUNT_DOWN, NULL);
+    }
+    n = cut_machines(cut, n);
     fault_last(POWER_EVENTS, NULL, rng);
-    while (n_cut > 0) {
-        uint64_t index = rng_below(rng, n_cut);
+    while (n > 0) {
+        uint64_t index = rng_below(rng, n);
 
         machine_boot(cut[index]);
-        cut[index] = cut[--n_cut];
+        cut[index] = cut[--n];
         action_sleep(rng_scale(rng, MILLISECOND, SECOND));
     }
+    if (clients_down != NULL) {
+        event_end(clients_down);
+    }
     return true;
+}
+
+static bool cut_all_hosts(struct rng *rng)
+{
+    return cut_together(0, rng);
+}
+
+/* The cluster first gets time to recover, so that new work is in flight. */
+static bool black_out(unsigned n_clients, struct rng *rng)
+{
+    action_sleep(rng_scale(rng, 2 * SECOND, 6 * SECOND));
+    return actions_left_ns() > 0 && cut_together(n_clients, rng);
+}
+
+static bool black_out_hosts(struct rng *rng)
+{
+    return black_out(0, rng);
+}
+
+static bool black_out_everything(struct rng *rng)
+{
+    return black_out(mounts_count(), rng);
 }
 
 /* Periods count by the clocks of a majority (failures.md, "Clocks"), so a lock
@@ -154,5 +201,12 @@ const struct action node_faults[] = {
     { "fault.cluster_power", 35, 4, cut_all_hosts },
     { "fault.too_few_nodes", 50, 20, kill_too_many },
     { "fault.node_clock", 40, 50, step_clock },
+    { 0 },
+};
+
+/* These stall all programs, so only some runs have many of them. */
+const struct action blackout_faults[] = {
+    { "fault.blackout_hosts", 70, 100, black_out_hosts },
+    { "fault.blackout_everything", 70, 100, black_out_everything },
     { 0 },
 };

@@ -118,7 +118,6 @@ static void verify_and_remove(void)
     listeners_verify_removal(fresh);
     unmount(fresh);
     audit_emptiness();
-    node_commands_remove(false);
 }
 
 void scenario_run(void)

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "tests/sim/cluster/admin/command.h"
-#include "tests/sim/cluster/admin/history.h"
 #include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/audit/churn.h"
 #include "tests/sim/cluster/audit/database.h"
@@ -28,19 +27,10 @@
 struct recovery {
     struct sim_census *first; /* owned: later objects are not examined */
     unsigned states;          /* of the copies that count */
-    bool has_loss;            /* one that the manual allows */
     bool has_latent_damage;
 };
 
 /* --------------------------------------------------------------- redundancy */
-
-/* New data is committed before it is synced (durability.md). The model of the
- * programs decides whether these very bytes may be lost. */
-static bool may_be_lost(const struct counted *object)
-{
-    return events_between(EVENT_NODE_POWER, NULL, object->unwritten_ns,
-                          now_ns());
-}
 
 static char *find_weak_stripe(struct recovery *recovery,
                               const struct claim *claim,
@@ -53,17 +43,10 @@ static char *find_weak_stripe(struct recovery *recovery,
         recovery->has_latent_damage |= object->copies[i].state == COPY_LATENT;
     }
     for (unsigned i = 0; i < object->n_stripes; i++) {
-        struct spread intact = spread_of(object, i, COPY_INTACT);
         struct spread counted = spread_of(object, i, recovery->states);
 
-        if (spread_survives(&intact, object->k, claim->up, nodes, object->m)) {
-            continue;
-        }
-        if (!spread_survives(&intact, object->k, ALL_NODES, nodes, 0) &&
-            may_be_lost(object)) {
-            recovery->has_loss = true;
-        } else if (!spread_survives(&counted, object->k, claim->up, nodes,
-                                    object->m)) {
+        if (!spread_survives(&counted, object->k, claim->up, nodes,
+                             object->m)) {
             return counted_describe(object, i);
         }
     }
@@ -78,7 +61,7 @@ static char *is_redundant(const struct claim *claim,
     struct recovery *recovery = context;
     char *problem = NULL;
 
-    recovery->has_loss = recovery->has_latent_damage = false;
+    recovery->has_latent_damage = false;
     for (size_t i = 0; problem == NULL && i < recovery->first->n_objects; i++) {
         const struct counted *object =
             sim_census_find(census, recovery->first->objects[i].name);
@@ -89,7 +72,7 @@ static char *is_redundant(const struct claim *claim,
     }
     if (problem == NULL &&
         (!claim->is_settled || !claim_has_shards_healed(claim->begin_ns - 1) ||
-         !(claim->is_healthy || recovery->has_loss))) {
+         !claim->is_healthy)) {
         return sim_format("no block is missing, but status has a problem");
     }
     return problem;
@@ -202,13 +185,10 @@ static bool compare_shard(unsigned shard)
     return true;
 }
 
-static void check_with_fsck(bool may_lack_blocks)
+static void check_with_fsck(const char *options)
 {
-    const struct process *fsck = gabion_run(COMMAND_NS, "fsck");
+    const struct process *fsck = gabion_run(COMMAND_NS, "fsck%s", options);
 
-    if (may_lack_blocks && fsck->status > 0) {
-        fsck = gabion_run(COMMAND_NS, "fsck --metadata");
-    }
     if (fsck->status != 0) {
         sim_fail("fsck is not clean", "exit status %d: %s %s", fsck->status,
                  fsck->output, fsck->last_error);
@@ -250,10 +230,8 @@ void audit_recovery(void)
         verdict_await("damage outlasts a scrub", REPAIR_NS, is_redundant,
                       &recovery);
     }
-    if (!recovery.has_loss) {
-        narrow_await_conversion();
-    }
-    check_with_fsck(recovery.has_loss);
+    narrow_await_conversion();
+    check_with_fsck("");
     for (unsigned i = 0; i < claim_latest()->n_shards; i++) {
         for (unsigned n_moves = 0; !compare_shard(i); n_moves++) {
             if (n_moves > 0) {
@@ -387,11 +365,12 @@ static char *is_empty_but_for_grace(const struct claim *claim,
 void audit_emptiness(void)
 {
     bool is_patient = choose_flag("audit.patient", 15);
+    bool has_wounds = choose_flag("fault.steady", 30);
 
     if (choose_flag("fault.narrow", 15)) {
         narrow_check();
     }
-    if (choose_flag("fault.steady", 30)) {
+    if (has_wounds) {
         steady_check();
     }
     if (!is_patient) {
@@ -400,5 +379,7 @@ void audit_emptiness(void)
     verdict_await("space is not freed",
                   FREEING_NS + 3 * sim_cluster.orphan_after_ns,
                   is_patient ? is_empty : is_empty_but_for_grace, NULL);
-    check_with_fsck(claim_latest()->n_blocks > 0);
+    /* Files that steady_check() has destroyed may be in a grace period. */
+    check_with_fsck(has_wounds && claim_latest()->n_blocks > 0 ? " --metadata"
+                                                               : "");
 }

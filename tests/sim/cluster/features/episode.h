@@ -40,6 +40,9 @@ struct episode {
     bool is_abandoned;
     struct episode_user users[EPISODE_USERS]; /* root, on different mounts */
     const struct manifest *kept; /* a tree that stays as it is, or NULL */
+    /* Checks its files at the end, even if it is abandoned. May be NULL. */
+    void (*verify)(const struct episode *episode, struct program *program);
+    void *state; /* owned: for `verify` */
     struct episode *next;
     bool uses_gateways;
 };
@@ -126,4 +129,5 @@ extern const struct feature feature_diff, feature_restore, feature_rollback,
     feature_backup, feature_convert, feature_usage, feature_quota,
     feature_trash, feature_expiry, feature_schedule, feature_objects,
     feature_counter, feature_retention, feature_policy, feature_access,
-    feature_directory, feature_stream, feature_prefixes, feature_stat;
+    feature_directory, feature_stream, feature_prefixes, feature_stat,
+    feature_replace;

@@ -19,7 +19,7 @@ static const struct feature *const features[] = {
     &feature_schedule,  &feature_objects, &feature_counter,
     &feature_retention, &feature_policy,  &feature_access,
     &feature_directory, &feature_stream,  &feature_prefixes,
-    &feature_stat,
+    &feature_stat,      &feature_replace,
 };
 
 #define N_FEATURES (sizeof features / sizeof(void *))
@@ -187,8 +187,6 @@ static void remove_all(struct mount *mount, const char *path)
     program_free(program);
 }
 
-/* An abandoned episode may leave unsynced data, which a power cut may have made
- * unreadable (durability.md, "Overwrites"). That must go before fsck runs. */
 void features_finish(void)
 {
     while (is_running) {
@@ -203,18 +201,18 @@ void features_finish(void)
     if (newest != NULL) {
         delete_snapshots();
     }
-    for (const struct episode *episode = newest; episode != NULL;
-         episode = episode->next) {
-        if (episode->is_abandoned) {
-            remove_all(mounts_get(0), episode->path);
-        }
-    }
 }
 
 void features_verify(struct mount *mount)
 {
     for (struct episode *episode = newest; episode != NULL;
          episode = episode->next) {
+        if (episode->verify != NULL) {
+            struct program *program = program_new(mount, 0);
+
+            episode->verify(episode, program);
+            program_free(program);
+        }
         if (episode->is_abandoned || episode->kept == NULL) {
             continue;
         }

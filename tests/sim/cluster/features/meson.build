@@ -8,6 +8,7 @@ sim_sources += files(
   'manifest.c',
   'objects.c',
   'quotas.c',
+  'replace.c',
   'shown.c',
 )
 image_sources += files(

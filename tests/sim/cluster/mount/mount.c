@@ -12,12 +12,10 @@
 #include "tests/sim/cluster/mount/life.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define MOUNTS_MAX   4u
-#define GATEWAYS_MAX 2u
-#define START_NS     (60 * SECOND)
-#define RESTART_NS   (100 * MILLISECOND)
+#define START_NS   (60 * SECOND)
+#define RESTART_NS (100 * MILLISECOND)
 
-static struct mount *mounts[MOUNTS_MAX + GATEWAYS_MAX];
+static struct mount *mounts[CLIENTS_MAX];
 static unsigned n_mounts;
 static char *source;
 
@@ -146,7 +144,7 @@ static void add_clients(const char *prefix, enum mount_kind kind, int64_t n)
     for (int i = 1; i <= n; i++) {
         char *name = sim_format("%s%d", prefix, i);
 
-        assert(n_mounts < MOUNTS_MAX + GATEWAYS_MAX);
+        assert(n_mounts < CLIENTS_MAX);
         mounts[n_mounts++] = mount_new(name, kind);
         free(name);
     }

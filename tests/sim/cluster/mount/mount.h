@@ -9,6 +9,10 @@
 
 #include "tests/sim/cluster/os/process.h"
 
+#define MOUNTS_MAX   4u
+#define GATEWAYS_MAX 2u
+#define CLIENTS_MAX  (MOUNTS_MAX + GATEWAYS_MAX)
+
 enum mount_kind {
     MOUNT_BY_SEED, /* the seed chooses its options */
     MOUNT_PLAIN,   /* the default options; for checks */

@@ -46,7 +46,6 @@ struct actor {
     const struct call *failed;   /* borrowed: the last that a fault has hit */
     int error;                   /* of that call */
     uint64_t digest;             /* of the data and attributes that it reads */
-    unsigned n_unreadable;       /* reads that were allowed to fail */
 
     /* What it keeps from one step to the next. */
     unsigned top; /* the index of the top directory in which it works */

@@ -5,7 +5,6 @@
 
 #include "tests/sim/cluster/admin/history.h"
 #include "tests/sim/cluster/workload/contact.h"
-#include "tests/sim/cluster/workload/redundancy.h"
 
 /* A request can outlast its call for as long as its session does. */
 #define DOUBT_NS (30 * SECOND)
@@ -40,7 +39,6 @@ struct call *call_begin(const struct mount *mount, char *text)
         .end_ns = NEVER,
         .finished_ns = NEVER,
         .safe_ns = NEVER,
-        .synced_ns = NEVER,
     };
     call->text = text;
     return call;
@@ -215,7 +213,6 @@ void calls_sync(const struct call *sync,
             continue;
         }
         if (old->file == inode && old->begin_ns > clean_ns) {
-            old->synced_ns = MIN(old->synced_ns, now_ns());
             set_safe(old);
         } else if (old->file == inode) {
             call_save(old);
@@ -248,7 +245,6 @@ void calls_age(void)
         if (old->end_ns <
             now_ns() - old->mount->options.writeback_ns - WRITEBACK_NS) {
             call_save(old);
-            old->synced_ns = MIN(old->synced_ns, now_ns());
         }
     }
 }
@@ -272,23 +268,6 @@ bool calls_were_held_up(const struct call *call,
             (call_is_at_risk(old) ||
              (old->file == file &&
               MIN(old->safe_ns, now_ns()) - old->dirty_ns >= limit_ns))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* For a copy, any power cut counts, because its source may be affected. */
-bool calls_may_be_unreadable(const struct inode *file)
-{
-    for (const struct call *old = newest_change; old != NULL;
-         old = old->older) {
-        if (old->file == file &&
-            events_between(EVENT_NODE_POWER, NULL,
-                           old->is_copy ? 0 : old->begin_ns,
-                           old->is_copy ? NEVER : old->synced_ns) &&
-            redundancy_may_lack_blocks(
-                old->is_copy ? 0 : old->dirty_ns - AFTERMATH_NS)) {
             return true;
         }
     }

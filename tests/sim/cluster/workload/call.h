@@ -3,7 +3,8 @@
  * A change that has succeeded took effect during its call. It comes *at risk*
  * if its mount crashes, may have lost its session, or may be unable to store
  * its data before the change is known to be *safe* at the nodes. It may then
- * take effect late or never. Calls last until the run ends. */
+ * take effect late or never. A power cut of the nodes puts no change at risk.
+ * Calls last until the run ends. */
 #pragma once
 
 #include "tests/sim/cluster/mount/mount.h"
@@ -37,7 +38,6 @@ struct call {
 
     /* The rest is for changes. The caller sets the first group. */
     const struct inode *file; /* whose data it changes, which is not atomic */
-    bool is_copy;             /* it may share the blocks of another file */
     bool is_removal;          /* it removes or replaces a shared name */
     bool is_unopposed;        /* no conflict can refuse it */
     bool destroys_data;       /* it waits even for a shard that is down */
@@ -49,7 +49,6 @@ struct call {
     int64_t dirty_ns;    /* since when the mount has unsaved data of `file` */
     int64_t finished_ns; /* `end_ns`, or when `file` was closed */
     int64_t safe_ns;
-    int64_t synced_ns;  /* its data survives a power cut of the nodes */
     unsigned snapshots; /* those that are known to contain it */
     struct call *older; /* among all changes */
 };
@@ -110,10 +109,6 @@ bool calls_were_at_risk(void);
 bool calls_were_held_up(const struct call *call,
                         const struct inode *file,
                         int64_t limit_ns);
-
-/* Whether a power cut of nodes may have made a part of the file unreadable
- * (durability.md, "Overwrites"). */
-bool calls_may_be_unreadable(const struct inode *file);
 
 void call_print(struct call *call, FILE *file);
 

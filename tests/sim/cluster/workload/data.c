@@ -105,10 +105,8 @@ void data_read(struct actor *actor, struct handle *handle, struct span span)
                  : gateway_get(actor->mount, handle->path, bytes, size);
 
     /* A gateway reads one version of a file, and fails if that is replaced. */
-    if ((actor->program == NULL && rc == -ESTALE) ||
-        (rc == -EIO && calls_may_be_unreadable(inode))) {
-        actor->n_unreadable++;
-    } else if (actor_end(actor, call, handle, rc)) {
+    if ((actor->program != NULL || rc != -ESTALE) &&
+        actor_end(actor, call, handle, rc)) {
         expect_records(actor, call, inode, span, bytes, (size_t)rc);
     }
     free(bytes);
@@ -173,7 +171,6 @@ bool data_end_write(struct actor *actor,
     handle->has_written = true;
     if ((handle->flags & O_SYNC) != 0) {
         call_save(call);
-        call->synced_ns = now_ns();
     }
     return true;
 }
@@ -340,7 +337,6 @@ void data_copy(struct actor *actor,
     int rc;
 
     assert(from->inode != inode && from->inode->record_size == unit);
-    call->is_copy = true;
     for (unsigned i = 0; i < span.end; i++) {
         reaches[i] = cell_set(&inode->reaches[i], call, 1);
     }

@@ -60,13 +60,12 @@ static void write_and_rename(struct actor *actor,
     struct place draft =
         tree_private_place(actor_one_in(actor, 3) ? &drafts : &directory);
     struct handle file;
-    struct call *write;
 
     if (!names_open(actor, &draft, O_WRONLY | O_CREAT | O_EXCL, &file)) {
         return;
     }
     file.inode->record_size = size;
-    write = data_write(actor, &file, (struct span){ 0, 1 });
+    (void)data_write(actor, &file, (struct span){ 0, 1 });
     if (actor_one_in(actor, 4)) {
         (void)handle_sync(actor, &file);
     }
@@ -74,9 +73,6 @@ static void write_and_rename(struct actor *actor,
         !names_rename(actor, &draft, place,
                       is_exclusive ? RENAME_NOREPLACE : 0)) {
         (void)names_remove(actor, &draft, false);
-    } else if (!cell_possible(place->cell, actor->latest).has_zero) {
-        /* The data is on stable storage before it replaces a file. */
-        write->synced_ns = 0;
     }
 }
 
@@ -169,19 +165,6 @@ static int read_whole(struct actor *actor, const char *path, char *ret_bytes)
     return rc;
 }
 
-static bool may_be_unreadable(const struct place *place, struct call *call)
-{
-    struct values possible = cell_possible(place->cell, call);
-
-    for (uint32_t tag = 1; tag <= inodes_count(); tag++) {
-        if (values_have(&possible, tag) &&
-            calls_may_be_unreadable(inode_get(tag))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void expect_version(const struct place *place,
                            struct call *call,
                            const char *bytes,
@@ -210,8 +193,7 @@ static void get(struct actor *actor, unsigned index)
     bool is_replaced = rc == -ESTALE && actor->program == NULL &&
                        cell_may_change(place.cell, call);
 
-    if (!is_replaced && (rc != -EIO || !may_be_unreadable(&place, call)) &&
-        names_end(actor, call, &place, rc)) {
+    if (!is_replaced && names_end(actor, call, &place, rc)) {
         expect_version(&place, call, bytes, (size_t)rc);
     }
     free(bytes);

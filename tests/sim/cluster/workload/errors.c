@@ -66,19 +66,15 @@ static bool may_time_out(const struct call *call, int64_t from_ns)
             events_between(EVENT_OUTAGE, NULL, from_ns, first_try_ns));
 }
 
-/* durability.md, "Overwrites". Nodes that are only down, slow or cut off lose
- * no blocks. A rename reports the loss of any age in the file that it moves. */
+/* Nodes that are down, slow or cut off lose no blocks. Those that lose power
+ * lose only blocks that their writer still has. */
 static bool may_lack_blocks(const struct call *call,
                             const struct handle *handle)
 {
     int64_t from_ns = unsynced_cause_ns(call, handle);
 
-    return (follows(EVENT_NODE_POWER | EVENT_DAMAGE, from_ns) &&
-            redundancy_may_lack_blocks(from_ns)) ||
-           (call->is_change && !is_writer(handle) &&
-            follows(EVENT_NODE_POWER, 0) && redundancy_may_lack_blocks(0)) ||
-           (handle != NULL && handle->inode != NULL &&
-            calls_may_be_unreadable(handle->inode));
+    return follows(EVENT_DISK_FAILING | EVENT_DAMAGE, from_ns) &&
+           redundancy_may_lack_blocks(from_ns);
 }
 
 /* durability.md, "Errors of writeback": data that was refused or has timed out

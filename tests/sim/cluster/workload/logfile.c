@@ -138,8 +138,7 @@ void logfile_read(struct actor *actor)
     bytes = sim_alloc(LOGFILE_BYTES_MAX);
     call = actor_begin(actor, "read the logfile");
     rc = sys_pread(actor->program, file.fd, bytes, LOGFILE_BYTES_MAX, 0);
-    if ((rc != -EIO || !calls_may_be_unreadable(file.inode)) &&
-        actor_end(actor, call, &file, rc)) {
+    if (actor_end(actor, call, &file, rc)) {
         expect_lines(call, bytes, (size_t)rc);
     }
     free(bytes);

@@ -57,10 +57,9 @@ static void read_snapshot(struct actor *actor, struct snapshot *snapshot)
 
     actor->moment = &snapshot->moment;
     actor->digest = 0;
-    actor->n_unreadable = 0;
     walk_tree(actor, root);
     actor->moment = NULL;
-    if (actor->failed == NULL && actor->n_unreadable == 0) {
+    if (actor->failed == NULL) {
         if (snapshot->digest != 0 && snapshot->digest != actor->digest) {
             sim_fail("changed snapshot", "%s differs from its last reading",
                      root);
