@@ -1,6 +1,7 @@
 """Snapshots during the combined faults. See docs/fault-testing.md."""
 import asyncio
 import contextlib
+import errno
 import hashlib
 import itertools
 import json
@@ -103,11 +104,31 @@ class Snapshots:
 
 def _walk(top: Path) -> tuple[int, range]:
     """Count the inodes below `top`, and their bytes without holes, which st_blocks rounds up."""
-    inodes = {found.st_ino: found for found in map(Path.lstat, top.rglob("*"))}
-    files = [found for found in inodes.values() if stat.S_ISREG(found.st_mode)]
-    least = sum(max(file.st_blocks * 512 - 511, 0) for file in files)
-    most = sum(min(file.st_blocks * 512, file.st_size) for file in files)
-    return len(inodes), range(least, most + 1)
+    paths = {path.lstat().st_ino: path for path in top.rglob("*")}
+    least = most = 0
+    for path in paths.values():
+        if stat.S_ISREG((found := path.lstat()).st_mode):
+            # A failed write to a mapping leaves preallocated pages, which only st_blocks counts.
+            data_size = _data_size(path, found.st_size)
+            least += min(max(found.st_blocks * 512 - 511, 0), data_size)
+            most += min(found.st_blocks * 512, data_size)
+    return len(paths), range(least, most + 1)
+
+
+def _data_size(path: Path, size: int) -> int:
+    """Return the size of a file without the holes that lseek finds."""
+    total = end = 0
+    with path.open("rb", buffering=0) as file:
+        while end < size:
+            try:
+                start = file.seek(end, os.SEEK_DATA)
+            except OSError as error:
+                if error.errno != errno.ENXIO:
+                    raise
+                break
+            end = file.seek(start, os.SEEK_HOLE)
+            total += end - start
+    return total
 
 
 def _checksums(top: Path) -> Checksums:
