@@ -21,10 +21,12 @@
 #include <sys/stat.h>
 
 #include "cluster/meta/session_number.h"
+#include "storaged/meta/apply/apply_file.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/db/meta_prealloc.h"
 #include "storaged/meta/db/meta_receipt.h"
 #include "storaged/meta/db/meta_restore.h"
 #include "storaged/meta/db/meta_retention.h"
@@ -331,10 +333,13 @@ static int apply_free_inode(struct apply *apply,
 {
     struct meta_db *db = apply->db;
     uint64_t bytes = 0;
-    int rc = 0;
+    int rc;
 
     assert(inode->nlink == 0);
-    if (inode->allocated > 0) {
+    /* A late commit may find the orphan, whose count of unwritten space would
+     * no longer agree with its extents. */
+    rc = meta_prealloc_remove(db, inode, 0, FILE_SIZE_MAX);
+    if (rc == 0 && inode->allocated > 0) {
         rc = meta_extent_drop_tail(db, inode->ino, budget, &bytes);
         inode->allocated -= bytes;
     }
