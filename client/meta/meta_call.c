@@ -295,7 +295,7 @@ int meta_call_run(struct meta_caller *caller,
             return rc;
         }
         if (++n_attempts >= shot.target.n_replicas &&
-            shard_routes_is_hopeless(caller->routes, call->shard)) {
+            shard_routes_is_hopeless(caller->routes, call->shard, begin_ms)) {
             return -EHOSTUNREACH;
         }
     }

@@ -401,12 +401,14 @@ bool shard_routes_timed_out(struct shard_routes *routes,
     return is_new;
 }
 
-bool shard_routes_is_hopeless(struct shard_routes *routes, uint32_t shard)
+bool shard_routes_is_hopeless(struct shard_routes *routes,
+                              uint32_t shard,
+                              int64_t begin_ms)
 {
     LOCK_GUARD(&routes->lock);
     const struct route *route = &routes->table.routes[shard];
 
-    return route->has_timed_out && lacks_quorum(route, INT64_MIN);
+    return route->has_timed_out && lacks_quorum(route, begin_ms);
 }
 
 bool shard_routes_is_stuck(struct shard_routes *routes,

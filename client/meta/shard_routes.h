@@ -77,8 +77,11 @@ bool shard_routes_timed_out(struct shard_routes *routes,
                             int64_t begin_ms);
 
 /* Whether a call has timed out since the last reply of a leader, and too few
- * replicas for a quorum have replied to their latest calls. */
-bool shard_routes_is_hopeless(struct shard_routes *routes, uint32_t shard);
+ * replicas for a quorum remain beside those that have failed since `begin_ms`.
+ */
+bool shard_routes_is_hopeless(struct shard_routes *routes,
+                              uint32_t shard,
+                              int64_t begin_ms);
 
 /* Whether to stop waiting for the target's reply: another leader has become
  * known, or the node has replied to no call in the `attempt_timeout_ms` since

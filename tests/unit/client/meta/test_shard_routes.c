@@ -258,15 +258,16 @@ START_TEST(a_shard_is_hopeless_after_a_timeout_without_a_quorum)
     fail_next();
     ck_assert(!shard_routes_timed_out(routes, 0, begin_ms));
     fail_next();
-    ck_assert(!shard_routes_is_hopeless(routes, 0));
+    ck_assert(!shard_routes_is_hopeless(routes, 0, 0));
     ck_assert(!shard_routes_timed_out(routes, 0, INT64_MAX));
     ck_assert(shard_routes_timed_out(routes, 0, begin_ms));
-    ck_assert(shard_routes_is_hopeless(routes, 0));
-    ck_assert(!shard_routes_is_hopeless(routes, 1));
+    ck_assert(shard_routes_is_hopeless(routes, 0, 0));
+    ck_assert(!shard_routes_is_hopeless(routes, 0, clock_mono_ms() + 1));
+    ck_assert(!shard_routes_is_hopeless(routes, 1, 0));
 
     /* The first node has returned, so an election is worth waiting for. */
     (void)shard_routes_not_leader(routes, &target, 0);
-    ck_assert(!shard_routes_is_hopeless(routes, 0));
+    ck_assert(!shard_routes_is_hopeless(routes, 0, 0));
 }
 END_TEST
 
