@@ -108,6 +108,7 @@ int __wrap_cluster_client_get_map(struct rpc_client *rpc,
     map->id = 1;
     map->version = 1;
     map->feature_level = FEATURE_LEVEL_MAX;
+    map->strict_policy = true;
     map->policy =
         (struct objio_policy){ 4, 2, 262144, 5, false, false, 0, false };
     map->n_assigned = 6;
