@@ -124,6 +124,10 @@ void fs_cache_stat(struct client *client,
  */
 bool fs_cache_may_be_dirty(struct fs_file *file, uint64_t offset);
 
+/* Whether a call that only reads must do without fs_cache_write_mapped(), which
+ * would drop pages that direct I/O is filling. `*ret_size` is the file's. */
+bool fs_cache_may_be_filling(struct fs_file *file, uint64_t *ret_size);
+
 /* Call `done` once pages that were dirtied through mappings have been written
  * back. Another thread gets a copy of the `size` bytes at `argument`. */
 void fs_cache_write_mapped(struct client *client,

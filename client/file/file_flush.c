@@ -251,12 +251,22 @@ int file_flush(struct file *file)
     return flush_and_report(file, HOW_COMMIT);
 }
 
+static bool file_has_lost(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    return file->lost_error != 0;
+}
+
 int file_flush_keep_errors(struct file *file)
 {
+    bool had_failed = file_has_lost(file);
     struct flush_result result = flush_in_order(file, HOW_COMMIT);
 
     if (result.outcome == FLUSH_LOST) {
         file_note_result(file, result);
+    }
+    if (result.error == 0 && !had_failed && file_has_lost(file)) {
+        return -EIO; /* in the flush that it shared with older files */
     }
     return result.error;
 }

@@ -112,6 +112,12 @@ uint64_t file_promise_version_locked(struct file *file)
         file->view.attr.allocated > 0) {
         return 0;
     }
+    /* The commit finds the rename by the version that it is based on. And the
+     * first of several commits would raise the version for part of the data. */
+    if (file->base.data_version != file->view.attr.data_version ||
+        logged_bytes_locked(file) > FLUSH_INLINE_MAX) {
+        return 0;
+    }
     /* Then the version rises even if a truncation drops the data again. */
     active->end = file_view_size(&file->view);
     active->sets_size = true;

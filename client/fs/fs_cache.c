@@ -114,6 +114,7 @@ struct getattr_result {
     struct inode *inode;   /* borrowed */
     Gabion__Attr attr;
     enum attr_use use;
+    bool may_have_blocks; /* in pages that cannot be written back now */
     fs_attr_cb *done;
     void *context;
 };
@@ -125,6 +126,9 @@ static void finish_getattr(const void *argument)
 
     fs_fill_attr(result->client, result->inode, &result->attr, result->use,
                  &attr);
+    if (result->may_have_blocks && attr.stat.st_blocks == 0) {
+        attr.stat.st_blocks = 1;
+    }
     result->done(result->context, 0, &attr);
 }
 
@@ -206,11 +210,14 @@ void fs_cache_stat(struct client *client,
     } else if (S_ISDIR(result.attr.mode) &&
                inode_info(result.inode).n_open > 0) {
         inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
-    } else if (must_write_mapped(&result, thread)) {
+    } else if (!must_write_mapped(&result, thread)) {
+        finish_getattr(&result);
+    } else if (inode_stores_may_be_direct(result.inode)) {
+        result.may_have_blocks = true;
+        finish_getattr(&result);
+    } else {
         fs_cache_write_mapped(client, ino, finish_getattr, &result,
                               sizeof result);
-    } else {
-        finish_getattr(&result);
     }
     inode_put(result.inode);
 }

@@ -129,6 +129,15 @@ bool fs_cache_may_be_dirty(struct fs_file *file, uint64_t offset)
     return offset < attr.size;
 }
 
+bool fs_cache_may_be_filling(struct fs_file *file, uint64_t *ret_size)
+{
+    Gabion__Attr attr = inode_last_attr(file->inode);
+
+    fs_attr_overlay(file->inode, &attr);
+    *ret_size = attr.size;
+    return inode_stores_may_be_direct(file->inode);
+}
+
 static void post_written(const void *argument)
 {
     (void)sem_post(*(void *const *)argument);

@@ -34,6 +34,7 @@ struct inode_stores {
     unsigned n_threads;
     unsigned n_checks;
     bool is_mapped; /* the result of the last check */
+    bool has_direct_io;
 } HINT;
 
 /* The state of a file in the kernel's page cache: see inode_pages.h. */

@@ -110,3 +110,19 @@ bool inode_stores_are_likely(struct inode *inode,
                         : CHECK_SHARE * (clock_mono_ns() - began_ns));
     return copy.is_mapped;
 }
+
+bool inode_stores_may_be_direct(struct inode *inode)
+{
+    struct inode_stores copy;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    copy = inode->pages.stores;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    for (size_t i = 0; i < copy.n_threads && !copy.has_direct_io; i++) {
+        copy.has_direct_io = process_has_direct_io((pid_t)copy.threads[i]);
+    }
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.stores.has_direct_io |=
+        copy.has_direct_io && inode->pages.n_read_write > 0;
+    return copy.has_direct_io;
+}

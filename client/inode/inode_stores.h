@@ -31,3 +31,8 @@ bool inode_stores_are_likely(struct inode *inode,
 
 /* Whether they are possible, and the last check has found them likely. */
 bool inode_stores_were_likely(struct inode *inode);
+
+/* Whether direct I/O may be filling mapped pages, because /proc has shown one
+ * of the threads with an O_DIRECT descriptor. Dropping such a page would lose
+ * what arrives in it. May read /proc. */
+bool inode_stores_may_be_direct(struct inode *inode);

@@ -1,6 +1,8 @@
 #include "common/thread/process.h"
 
+#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -144,4 +146,39 @@ void process_maps_free(struct process_maps *maps)
 {
     free(maps->numbers);
     *maps = (struct process_maps){ .n = 0 };
+}
+
+static bool is_direct(pid_t thread, const char *descriptor)
+{
+    char text[64];
+    FILE *file;
+    bool is_read;
+
+    (void)snprintf(text, sizeof text, "fdinfo/%.20s", descriptor);
+    file = process_open(thread, text);
+    if (file == NULL) {
+        return false;
+    }
+    is_read = fscanf(file, "pos: %*s flags: %20s", text) == 1;
+    (void)fclose(file);
+    return is_read && (strtoul(text, NULL, 8) & O_DIRECT) != 0;
+}
+
+bool process_has_direct_io(pid_t thread)
+{
+    char path[64];
+    const struct dirent *entry;
+    bool is_found = false;
+    DIR *directory;
+
+    (void)snprintf(path, sizeof path, "/proc/%d/fdinfo", (int)thread);
+    directory = opendir(path);
+    if (directory == NULL) {
+        return false;
+    }
+    while (!is_found && (entry = readdir(directory)) != NULL) {
+        is_found = entry->d_name[0] != '.' && is_direct(thread, entry->d_name);
+    }
+    (void)closedir(directory);
+    return is_found;
 }

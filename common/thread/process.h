@@ -37,3 +37,7 @@ void process_maps_free(struct process_maps *maps);
 bool process_find_writable_mapping(pid_t thread,
                                    uint64_t number,
                                    bool *ret_is_found);
+
+/* Whether the thread's process has a descriptor with O_DIRECT. False if it is
+ * not visible. */
+bool process_has_direct_io(pid_t thread);

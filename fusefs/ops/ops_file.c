@@ -309,6 +309,10 @@ void ops_lseek(fuse_req_t req,
         reply_lseek(req, rc, found);
         return;
     }
+    if (fs_cache_may_be_filling(request.file, &found)) { /* report no hole */
+        reply_lseek(req, 0, whence == SEEK_HOLE ? found : request.offset);
+        return;
+    }
     ops_leave();
     fs_cache_write_mapped(client, ops_ino(client, node), repeat_lseek, &request,
                           sizeof request);

@@ -1,6 +1,7 @@
 """exact.py MOUNT SECOND-MOUNT: holes, st_blocks and times are those that a copy can rely on."""
 import contextlib
 import errno
+import mmap
 import os
 import random
 import subprocess
@@ -84,6 +85,39 @@ def stat_shows_the_stores_to_a_mapping(path, other):
             assert seen["blocks"] == 8 * n_blocks, (offset, seen)
             assert seen["mtime"] > before["mtime"], (offset, before, seen)
     assert seen == shown(path) == shown(other)
+
+
+def looking_at_a_file_loses_no_direct_read_into_its_mapping(path, other):
+    size = 16 * MIB
+    content = os.urandom(size)
+    with open(other + ".source", "wb") as file:
+        file.write(content)
+    source = os.open(other + ".source", os.O_RDONLY | os.O_DIRECT)
+    look = ("import os, sys\nfd = os.open(sys.argv[1], os.O_RDONLY)\nprint(flush=True)\n"
+            "while True: os.stat(sys.argv[1]); os.lseek(fd, 0, os.SEEK_HOLE)")
+    with open(path, "w+b") as file:
+        file.truncate(size)
+        with mmap.mmap(file.fileno(), size) as mapping, \
+                subprocess.Popen([sys.executable, "-c", look, path],
+                                 stdout=subprocess.PIPE) as looker:
+            try:
+                looker.stdout.readline()
+                assert os.preadv(source, [mapping], 0) == size
+                mapping.flush()
+            finally:
+                looker.kill()
+    os.close(source)
+    assert read(other) == content
+
+
+def a_set_id_file_replaces_another(path, other):
+    for content in b"old", b"x" * 100_000:
+        fd = os.open(path + ".new", os.O_WRONLY | os.O_CREAT, 0o2755)
+        os.write(fd, content)
+        os.ftruncate(fd, len(content))
+        os.close(fd)
+        os.rename(path + ".new", path)
+    assert read(other) == content and not os.path.exists(other + ".new")
 
 
 def a_commit_keeps_the_ctime_of_a_later_change(path, other):
@@ -233,6 +267,8 @@ def only_programs_change_what_stat_has_shown(path, other):
 
 checks.run([seeks_find_the_stores_to_a_mapping, copies_have_the_stores_to_a_mapping,
             stat_shows_the_stores_to_a_mapping,
+            looking_at_a_file_loses_no_direct_read_into_its_mapping,
+            a_set_id_file_replaces_another,
             a_commit_keeps_the_ctime_of_a_later_change, only_programs_change_what_stat_has_shown,
             rsync_preallocates_sparse_files, blocks_are_those_of_ext4_before_and_after_commits,
             many_preallocated_ranges_all_count], *sys.argv[1:3])
