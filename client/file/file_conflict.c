@@ -7,7 +7,8 @@
 #include "common/array.h"
 #include "common/object/policy.h"
 
-#include "client/file/flush_batch.h"
+#include "client/file/file_order.h"
+#include "client/file/file_view.h"
 
 /* The content of the new file. */
 struct content {
@@ -37,7 +38,7 @@ static int write_content(struct file *file,
 {
     const struct file_view *view = file_view(file);
     struct file_meta *meta = view->store->config.meta;
-    struct file_write write = {
+    const struct file_write write = {
         .ino = ino,
         .extents = content->extents,
         .n_extents = content->n_extents,
@@ -49,9 +50,8 @@ static int write_content(struct file *file,
                                         .n_writes = 1,
                                         .is_promised = true };
     struct file_attr attr;
-    int rc = file_commit_head(meta, commit, &write, &attr);
+    int rc = meta->commit(meta, &commit, &attr);
 
-    rc = rc != 0 ? rc : meta->commit(meta, &commit, &attr);
     return rc == 0 && attr.is_nameless ? -ENOENT : rc;
 }
 

@@ -43,16 +43,6 @@ static uint64_t space_for(const struct pending *pending)
     return pending_is_empty(pending) ? 0 : SESSION_PROMISE_BYTES + bytes;
 }
 
-/* Data that replaces any must fit one commit, so that a crash leaves the old
- * data or the new. */
-static bool may_commit_in_parts_locked(const struct file *file)
-{
-    return !file_view_is_destroyed_by(&file->view, &file->active) &&
-           !file_view_is_destroyed_by(&file->view, &file->flushing) &&
-           session_feature_level(file->store->config.session,
-                                 file_shard(file)) >= FEATURE_LEVEL_RECEIPTS;
-}
-
 /* Whether nothing but a lack of granted space can keep the pending data from
  * being committed. If so, it is pinned. */
 static bool is_certain_locked(struct file *file)
@@ -66,8 +56,7 @@ static bool is_certain_locked(struct file *file)
         return false;
     }
     return logged == 0 ||
-           ((logged <= FLUSH_INLINE_MAX ||
-             (logged <= LOG_KEPT_MAX && may_commit_in_parts_locked(file))) &&
+           (logged <= LOG_KEPT_MAX &&
             log_outage_is_excluded(&store->outage, store->config.objio) &&
             pending_pin(&file->active) && pending_pin(&file->flushing));
 }
@@ -112,10 +101,8 @@ uint64_t file_promise_version_locked(struct file *file)
         file->view.attr.allocated > 0) {
         return 0;
     }
-    /* The commit finds the rename by the version that it is based on. And the
-     * first of several commits would raise the version for part of the data. */
-    if (file->base.data_version != file->view.attr.data_version ||
-        logged_bytes_locked(file) > FLUSH_INLINE_MAX) {
+    /* The commit finds the rename by the version that it is based on. */
+    if (file->base.data_version != file->view.attr.data_version) {
         return 0;
     }
     /* Then the version rises even if a truncation drops the data again. */
@@ -138,7 +125,7 @@ bool file_is_pinned_locked(const struct file *file)
 bool file_outgrows_promise_locked(const struct file *file, size_t length)
 {
     return file_is_pinned_locked(file) &&
-           logged_bytes_locked(file) + length > FLUSH_INLINE_MAX;
+           logged_bytes_locked(file) + length > LOG_KEPT_MAX;
 }
 
 void file_trim_promise_locked(struct file *file)
@@ -186,7 +173,7 @@ static bool pin(struct file *file)
 {
     uint64_t limit = log_outage_is_likely(&file->store->outage)
                          ? FILE_INLINE_WRITE_MAX
-                         : FLUSH_INLINE_MAX;
+                         : LOG_KEPT_MAX;
 
     LOCK_GUARD(&file->lock);
     if (file_is_stuck(file) || file->storing_since_ms != 0 ||

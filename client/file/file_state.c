@@ -427,15 +427,6 @@ static bool has_missed_locked(const struct file *file,
 }
 
 /* The new version must not be taken for the result of the remaining commit. */
-void file_head_committed(struct file *file, const struct file_attr *attr)
-{
-    LOCK_GUARD(&file->lock);
-    file_view_drop_layout(&file->view);
-    file_view_set_attr(&file->view, attr);
-    file->ticket_version = attr->data_version;
-    file_record_locked(file);
-}
-
 void file_committed(struct file *file,
                     const struct file_write *write,
                     const struct file_attr *attr)

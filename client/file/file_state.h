@@ -71,9 +71,6 @@ void file_end_storing(struct flush_item *item);
 /* Enter in the ledger that `flushing` is part of the commit `id`. */
 void file_record_commit(struct file *file, uint64_t id);
 
-/* The shard has committed a part of `flushing` (file_commit_head()). */
-void file_head_committed(struct file *file, const struct file_attr *attr);
-
 /* Update the file after the shard has committed `write` and returned `attr`. */
 void file_committed(struct file *file,
                     const struct file_write *write,

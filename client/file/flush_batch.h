@@ -13,9 +13,6 @@
 /* A synced or deferred commit of at most this many bytes has them inline. */
 #define FILE_INLINE_WRITE_MAX (64u << 10)
 
-/* The inline data of one commit. More takes several: see file_commit_head(). */
-#define FLUSH_INLINE_MAX (4u << 20)
-
 /* One file of a batch. All files must belong to the same shard. */
 struct flush_item {
     struct file *file;        /* borrowed; its flush_lock is held */
@@ -106,13 +103,3 @@ struct flush_load {
 };
 
 struct flush_load file_add_load(struct file *file, struct flush_load sum);
-
-/* Commit the first extents of an inline write in commits of their own, until
- * the rest is within FLUSH_INLINE_MAX, and remove them from `write`. `commit`
- * is the one that will have that rest. `*ret_attr` is set only if any was
- * committed. Errors: those of file_meta.commit(); some extents may then be
- * committed */
-MUST_CHECK int file_commit_head(struct file_meta *meta,
-                                struct file_commit commit,
-                                struct file_write *write,
-                                struct file_attr *ret_attr);

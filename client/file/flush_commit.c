@@ -422,35 +422,11 @@ static int allocate(struct flush *flush, size_t n)
                : -ENOMEM;
 }
 
-/* The head takes only those ops with it that precede all of the file's data. */
-static int submit_head(const struct flush *flush)
-{
-    struct flush_commits *commits = flush->commits;
-    const struct flush_item *item = commits->items[0];
-    struct file_commit commit = commits->parts->commit;
-    struct file_attr attr = { .data_version = 0 };
-    int rc;
-
-    commit.op_position = MIN(commit.op_position, item->order->since);
-    rc = file_commit_head(flush->store->config.meta, commit, commits->writes,
-                          &attr);
-    if (attr.data_version != 0) {
-        file_head_committed(item->file, &attr);
-    }
-    return rc;
-}
-
 static void submit(const struct flush *flush)
 {
     struct file_meta *meta = flush->store->config.meta;
     struct file_commit_part *parts = flush->commits->parts;
 
-    if (flush->n_items == 1 && flush->items->is_inline) {
-        parts->rc = submit_head(flush);
-    }
-    if (parts->rc != 0) {
-        return;
-    }
     if (flush->commits->n_parts > 1 ||
         parts->commit.op_position < flush->op_position) {
         meta->commit_parts(meta, parts, flush->commits->n_parts,

@@ -19,7 +19,6 @@ client_sources += files(
   'file_write.c',
   'flush_batch.c',
   'flush_commit.c',
-  'flush_head.c',
   'flush_list.c',
   'flush_outcome.c',
   'flush_store.c',

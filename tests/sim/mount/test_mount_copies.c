@@ -19,7 +19,7 @@
 
 #define SMALL    6000u
 #define DOCUMENT 100000u
-#define PHOTO    ((size_t)7 << 20)
+#define PHOTO    ((size_t)7 << 19)
 #define N_FILES  600u
 
 static const enum file_fake_mode failures[] = { FAKE_NOSPC, FAKE_GONE,
@@ -94,7 +94,7 @@ START_TEST(a_closed_photo_is_saved_although_nodes_fail_afterwards)
     pair_set_nodes(FAKE_FILE_NODES, failures[_i]);
     ck_assert(pair_has("old", 'n', PHOTO));
     ck_assert(!pair_has("new", 'n', PHOTO));
-    ck_assert_uint_eq(sent.inline_size_max, FLUSH_INLINE_MAX);
+    ck_assert_uint_eq(sent.inline_size_max, PHOTO);
     OK(pair_sync());
     pair_end();
 }
@@ -113,16 +113,16 @@ START_TEST(a_closed_photo_is_kept_after_a_conflict)
     ck_assert_int_eq(pair_sync(), -EIO);
     ck_assert(pair_has("new", 'x', SMALL));
     ck_assert(pair_has_conflict("new", 'n', PHOTO));
-    ck_assert_uint_eq(sent.inline_size_max, FLUSH_INLINE_MAX);
+    ck_assert_uint_eq(sent.inline_size_max, PHOTO);
     pair_end();
 }
 END_TEST
 
-/* Parts of it would be visible beside parts of the old data after a crash. */
+/* It would not fit one commit if the nodes failed. */
 START_TEST(a_long_overwrite_is_committed_by_its_close)
 {
     begin(4);
-    OK(pair_overwrite(writer, "old", 'n', PHOTO));
+    OK(pair_overwrite(writer, "old", 'n', 2 * PHOTO));
     ck_assert(!file_store_has_closed(pair_client(writer)->files));
     pair_end();
 }
