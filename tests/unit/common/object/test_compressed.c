@@ -17,9 +17,9 @@
 
 static const struct objio_policy policies[] = {
     { 4, 2, UNIT, 5, false, true, 0, false },
-    { 4, 2, UNIT, 5, true, true, 0 },
+    { 4, 2, UNIT, 5, true, true, 0, false },
     { 1, 2, UNIT, 2, false, true, 0, false },
-    { 3, 2, 4096, 4, true, true, 0 },
+    { 3, 2, 4096, 4, true, true, 0, false },
     { 16, 2, 1u << 20, 17, false, true, 0, false },
 };
 
