@@ -195,6 +195,10 @@ static bool is_refused(struct meta_caller *caller, const struct meta_call *call)
             submit->op[0]->body_case != GABION__OP__BODY_CLOSE_SESSION);
 }
 
+/* A node that has just returned seems down until gRPC's next attempt to connect
+ * (rpc_args.c), so only later failures show that it still is. */
+#define RECONNECT_MS 250
+
 /* The error to return when retries are exhausted. */
 static int last_error(int rc)
 {
@@ -295,7 +299,8 @@ int meta_call_run(struct meta_caller *caller,
             return rc;
         }
         if (++n_attempts >= shot.target.n_replicas &&
-            shard_routes_is_hopeless(caller->routes, call->shard, begin_ms)) {
+            shard_routes_is_hopeless(caller->routes, call->shard,
+                                     begin_ms + RECONNECT_MS)) {
             return -EHOSTUNREACH;
         }
     }

@@ -333,11 +333,12 @@ START_TEST(calls_end_with_the_timeout)
     meta_fake_stop(&fake, 1);
     meta_fake_set_timeout(meta, 1000);
     ck_assert(is_silence(submit_link(&result)));
+    ck_assert_int_ge(clock_mono_ms() - start_ms, 950);
+    /* Only the first call waits for the timeout. */
+    meta_fake_set_timeout(meta, PATIENCE_MS);
     ck_assert(is_silence(meta_client_get_attr(meta, 1, &attr)));
-    ck_assert_int_ge(clock_mono_ms() - start_ms, 1900);
     ck_assert_int_lt(clock_mono_ms() - start_ms, PATIENCE_MS);
     meta_fake_start(&fake, 1);
-    meta_fake_set_timeout(meta, PATIENCE_MS);
     ck_assert_int_eq(meta_client_get_attr(meta, 1, &attr), 0);
     ck_assert_int_eq(submit_link(&result), 0);
     session_result_clear(&result);
