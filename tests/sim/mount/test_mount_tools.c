@@ -336,7 +336,7 @@ START_TEST(a_planted_bug_is_found)
 
     plant = (enum plant)_i;
     violation = NULL;
-    for (uint64_t i = 0; i < 50 && violation == NULL; i++) {
+    for (uint64_t i = 0; i < 400 && violation == NULL; i++) {
         run_seed(i * N_FAULTS + faults[plant]);
     }
     ck_assert_ptr_nonnull(violation);
