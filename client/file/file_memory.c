@@ -24,9 +24,9 @@
  * parity of ec:4+2, that is a quarter of the write memory. */
 #define ROUND_PART 16
 
-/* It also begins once so many closed files are pending, which fill a message.
+/* It also begins once so many closed files are pending, which fill messages.
  * The shards then work while the program does, and not after it. */
-#define ROUND_FILES 128u
+#define ROUND_FILES 256u
 
 /* How long to wait for buffers that the network still holds. */
 #define RELEASE_WAIT_MS 1000

@@ -217,12 +217,12 @@ START_TEST(many_closed_files_are_committed_before_they_are_old)
     char name[16];
 
     begin(4);
-    for (unsigned i = 0; i < 200; i++) {
+    for (unsigned i = 0; i < 400; i++) {
         (void)snprintf(name, sizeof name, "%u", i);
         OK(pair_put(writer, name, 'n', 2));
     }
     thread_sim_sleep_ms(300);
-    ck_assert_uint_ge(sent.n_files, 100);
+    ck_assert_uint_ge(sent.n_files, 200);
     pair_end();
 }
 END_TEST
