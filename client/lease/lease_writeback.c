@@ -13,7 +13,6 @@
 
 #include "client/file/file_writeback.h"
 #include "client/lease/leases_internal.h"
-#include "client/meta/session_order.h"
 
 /* Number of deferred ops that triggers a round before
  * leases_config.writeback_ms has passed. They fill two messages, which the
@@ -100,30 +99,15 @@ static int flush_part(struct leases *leases)
                : session_flush(leases->config.session, UINT32_MAX, last);
 }
 
-/* Commits of data take ops with them. If none from before the previous step is
- * left, no round has to interrupt the programs for their age. */
-static void note_progress(struct leases *leases)
-{
-    int64_t now_ms = clock_mono_ms();
-    uint64_t position = session_last_deferred(leases->config.session);
-
-    if (leases->was_clean) { /* at most a tick ago */
-        leases->flushed_ms = now_ms - TICK_MS;
-    } else if (session_first_deferred(leases->config.session) >
-               leases->step_position) {
-        leases->flushed_ms = MAX(leases->flushed_ms, leases->step_ms);
-    }
-    leases->step_ms = now_ms;
-    leases->step_position = position;
-}
-
 /* A worker_step: run a round if one is due. */
 static int64_t write_back(void *context)
 {
     struct leases *leases = context;
     struct round round;
 
-    note_progress(leases);
+    if (leases->was_clean) { /* at most a tick ago */
+        leases->flushed_ms = clock_mono_ms() - TICK_MS;
+    }
     if (begin_round(leases, &round)) {
         int rc = round.is_partial ? flush_part(leases)
                                   : leases_flush_shard(leases, round.shard);

@@ -83,11 +83,9 @@ struct leases {
     int64_t flushed_ms HINT; /* for `writeback`: when nothing was deferred */
     int64_t partial_ms HINT; /* and when its last partial round began */
     _Atomic int64_t busy_until_ms HINT; /* `writeback` is eager until then */
-    bool was_clean HINT;  /* for `writeback`: its last step left nothing */
-    int64_t step_ms HINT; /* when that step began */
-    uint64_t step_position HINT; /* session_last_deferred() at that time */
-    struct worker fallback;      /* flushes while `writeback` is blocked */
-    struct worker trimmer;       /* releases surplus leases */
+    bool was_clean HINT;    /* for `writeback`: its last step left nothing */
+    struct worker fallback; /* flushes while `writeback` is blocked */
+    struct worker trimmer;  /* releases surplus leases */
     struct uncovered_files uncovered REBUILT;
     struct covered_locks covered REBUILT;
     _Atomic int64_t file_granted_ms REBUILT; /* see leases_has_new_file() */

@@ -42,18 +42,6 @@ struct session_order session_order_get(struct session *session)
     };
 }
 
-uint64_t session_first_deferred(struct session *session)
-{
-    LOCK_GUARD(&session->lock);
-    const struct deferred *first =
-        TAILQ_FIRST(&session->shards[session->turn.shard].queue); /* W5 */
-
-    while (first != NULL && first->result != NULL) {
-        first = TAILQ_NEXT(first, link);
-    }
-    return first != NULL ? first->order : UINT64_MAX;
-}
-
 bool session_order_admits_locked(const struct session *session, uint32_t shard)
 {
     const struct session_turn *turn = &session->turn;

@@ -53,7 +53,3 @@ enum session_reach {
 };
 
 enum session_reach session_order_reach(struct session *session, uint32_t shard);
-
-/* The position (session_last_deferred()) of the oldest op that is still
- * deferred, or UINT64_MAX. */
-uint64_t session_first_deferred(struct session *session);
