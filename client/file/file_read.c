@@ -21,7 +21,7 @@
 
 /* A hole takes this much of the read-ahead, which bounds the number of extents.
  */
-#define HOLE_COST ((uint64_t)4 << 10)
+#define HOLE_COST ((uint64_t)128 << 10)
 
 /* A view refers to `zeros` for holes of at least that size, up to so often. */
 #define ZEROS_SIZE ((size_t)64 << 10)
