@@ -327,11 +327,26 @@ bool caller_path(uint32_t tid, struct caller_path *ret_path)
     ret_path->is_created = found->use == PATH_CREATED ||
                            (found->use == PATH_OPENED &&
                             opens_to_create(tid, &call, found->index));
-    ret_path->is_from_cwd = !found->has_directory ||
-                            (int)call.arguments[found->index - 1] == AT_FDCWD;
+    ret_path->directory =
+        found->has_directory ? (int)call.arguments[found->index - 1] : AT_FDCWD;
     n = read_memory(tid, call.arguments[found->index], ret_path->text,
                     sizeof ret_path->text);
     return memchr(ret_path->text, '\0', n) != NULL;
+}
+
+bool caller_directory(uint32_t tid, int fd, char ret_path[PATH_MAX])
+{
+    char link[64];
+    ssize_t n;
+
+    if (fd == AT_FDCWD) {
+        (void)snprintf(link, sizeof link, "/proc/%u/cwd", tid);
+    } else {
+        (void)snprintf(link, sizeof link, "/proc/%u/fd/%d", tid, fd);
+    }
+    n = readlink(link, ret_path, PATH_MAX - 1);
+    ret_path[n > 0 ? n : 0] = '\0';
+    return n > 0;
 }
 
 static bool uses_real_ids(const struct call *call)

@@ -39,8 +39,8 @@ bool caller_is_copying_up(uint32_t tid);
 bool caller_shares_user_namespace(uint32_t tid);
 
 struct caller_path {
-    bool is_created;  /* the call creates the last component if it is missing */
-    bool is_from_cwd; /* the call has no descriptor of a directory */
+    bool is_created; /* the call creates the last component if it is missing */
+    int directory;   /* the descriptor at which the path begins, or AT_FDCWD */
     char text[PATH_MAX];
 };
 
@@ -48,6 +48,10 @@ struct caller_path {
  * Returns false unless it creates, opens, examines or unlinks that path, and if
  * caller_system_call() does not know the call. */
 bool caller_path(uint32_t tid, struct caller_path *ret_path);
+
+/* Get the path of the thread's descriptor, or of its working directory for
+ * AT_FDCWD. Sends no request. Returns false if it is not known. */
+bool caller_directory(uint32_t tid, int fd, char ret_path[PATH_MAX]);
 
 #define CALLER_PROGRAM_SIZE 17
 

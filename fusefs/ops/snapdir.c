@@ -1,11 +1,18 @@
 #include "fusefs/ops/snapdir.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/thread/process.h"
 #include "fusefs/ops/caller.h"
+
+struct lookup {
+    uint32_t thread;
+    const char *name; /* borrowed */
+    struct caller_path path;
+};
 
 /* The words of a command line, each of which ends with a NUL. */
 struct words {
@@ -69,25 +76,53 @@ static bool read_words(uint32_t thread, struct words *ret_words)
     return copy != NULL && fclose(copy) == 0 && is_read;
 }
 
-/* The last operand, unless it is the only one or an option names the target. */
-static const char *find_destination(const struct words *words,
-                                    bool has_target_option)
+static bool is_one_of(const char *word, const char *const *list)
 {
+    while (*list != NULL && strcmp(word, *list) != 0) {
+        list++;
+    }
+    return *list != NULL;
+}
+
+/* `valued` lists the program's options whose value may be the next word. */
+static bool is_operand(const char *word,
+                       const char *previous,
+                       const char *const *valued)
+{
+    return word[0] != '-' && !is_one_of(previous, valued);
+}
+
+/* The last operand, unless it is the only one. */
+static const char *find_destination(const struct words *words,
+                                    const char *const *valued)
+{
+    const char *previous = "";
     const char *last = NULL;
     size_t n_operands = 0;
 
     FOR_EACH_ARGUMENT(word, words)
     {
-        bool is_short = word[0] == '-' && word[1] != '-';
-
-        if (has_target_option && (starts_with(word, "--t") ||
-                                  (is_short && strchr(word, 't') != NULL))) {
-            return NULL;
+        if (is_operand(word, previous, valued)) {
+            last = word;
+            n_operands++;
         }
-        last = word[0] != '-' ? word : last;
-        n_operands += word[0] != '-';
+        previous = word;
     }
     return n_operands > 1 ? last : NULL;
+}
+
+static bool has_target_option(const struct words *words)
+{
+    FOR_EACH_ARGUMENT(word, words)
+    {
+        bool is_short = word[0] == '-' && word[1] != '-';
+
+        if (starts_with(word, "--t") ||
+            (is_short && strchr(word, 't') != NULL)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* The programs of coreutils pass a source to the kernel as they were given it.
@@ -95,12 +130,14 @@ static const char *find_destination(const struct words *words,
 static bool coreutils_reads(const struct words *words,
                             const struct caller_path *path)
 {
-    const char *destination = find_destination(words, true);
+    static const char *const valued[] = { "-S", "-g", "-m", "-o", NULL };
+    const char *destination =
+        has_target_option(words) ? NULL : find_destination(words, valued);
     const char *previous = "";
 
     FOR_EACH_ARGUMENT(word, words)
     {
-        if (path->is_from_cwd && word != destination &&
+        if (path->directory == AT_FDCWD && word != destination &&
             strcmp(previous, "-t") != 0 && starts_with(word, path->text)) {
             return true;
         }
@@ -122,58 +159,130 @@ static bool is_basis(const char *word, const char *previous)
             strchr(previous, '=') == NULL);
 }
 
+/* The last component of the first `size` bytes of `path`, without any "." after
+ * it. Returns its length, which is 0 if there is none. */
+static size_t last_component(const char *path,
+                             size_t size,
+                             const char **ret_start)
+{
+    size_t length;
+
+    do {
+        while (size > 0 && path[size - 1] == '/') {
+            size--;
+        }
+        for (length = 0; size > 0 && path[size - 1] != '/'; size--) {
+            length++;
+        }
+    } while (length == 1 && path[size] == '.');
+    *ret_start = path + size;
+    return length;
+}
+
+/* Whether the receiver is on its way along `basis`, which has the name, and not
+ * in the destination, which is its working directory. */
+static bool follows_basis(const struct lookup *lookup, const char *basis)
+{
+    const char *at = find_component(basis, lookup->name);
+    char parent[PATH_MAX];
+    char top[PATH_MAX];
+    const char *wanted;
+    const char *found;
+    size_t length;
+
+    if (strcmp(lookup->path.text, lookup->name) != 0) {
+        return false; /* an older rsync, which passes whole paths */
+    }
+    if (at == NULL ||
+        !caller_directory(lookup->thread, lookup->path.directory, parent) ||
+        !caller_directory(lookup->thread, AT_FDCWD, top) ||
+        !starts_with(parent, top)) {
+        return true;
+    }
+    length = last_component(basis, (size_t)(at - basis), &wanted);
+    if (length == 0 && basis[0] != '/') {
+        return strcmp(parent, top) == 0;
+    }
+    return last_component(parent, strlen(parent), &found) == length &&
+           strncmp(found, wanted, length) == 0;
+}
+
+/* Whether the receiver has yet to enter a destination that lies in a snapshot,
+ * as for a comparison with --dry-run. */
+static bool follows_destination(const struct lookup *lookup,
+                                const char *destination)
+{
+    char top[PATH_MAX];
+
+    return destination != NULL &&
+           find_component(destination, lookup->name) != NULL &&
+           !ends_with_name(destination, lookup->name) &&
+           !(caller_directory(lookup->thread, AT_FDCWD, top) &&
+             find_component(top, lookup->name) != NULL);
+}
+
 /* rsync examines each component of a path on its own, so only the role of the
  * process tells a source from a destination. The process that a user starts is
  * the sender, unless the source is remote. The receiving side forks, and reads
  * only the trees that it compares with. */
-static bool rsync_reads(uint32_t thread,
-                        const struct words *words,
-                        const char *name)
+static bool rsync_reads(const struct lookup *lookup, const struct words *words)
 {
-    const char *destination = find_destination(words, false);
+    /* Those whose values have a colon, or often follow the operands. */
+    static const char *const valued[] = {
+        "-e",           "-f",           "--chown",      "--compare-dest",
+        "--copy-as",    "--copy-dest",  "--exclude",    "--exclude-from",
+        "--files-from", "--filter",     "--groupmap",   "--include",
+        "--link-dest",  "--log-file",   "--out-format", "--rsh",
+        "--stop-at",    "--rsync-path", "--usermap",    NULL
+    };
+    const char *destination = find_destination(words, valued);
     const char *previous = "";
     bool names_source = false;
     bool may_receive = false;
+    bool makes_path = false;
 
     FOR_EACH_ARGUMENT(word, words)
     {
-        bool has_name = find_component(word, name) != NULL;
-        bool is_source = word != destination && word[0] != '-';
+        bool has_name = find_component(word, lookup->name) != NULL;
+        bool is_source =
+            word != destination && is_operand(word, previous, valued);
+        const char *value = word[0] == '-' ? strchr(word, '=') : NULL;
 
         if (strcmp(word, "--sender") == 0 ||
-            (has_name && is_basis(word, previous))) {
+            (has_name && is_basis(word, previous) &&
+             follows_basis(lookup, value != NULL ? value + 1 : word))) {
             return true;
         }
         if (strcmp(word, "--daemon") == 0) {
-            return !caller_has_child(thread);
+            return !caller_has_child(lookup->thread);
         }
         may_receive |=
             strcmp(word, "--server") == 0 || (is_source && is_remote(word));
+        makes_path |= strcmp(word, "--mkpath") == 0;
         names_source |= is_source && has_name && !is_remote(word);
         previous = word;
     }
-    return (names_source || !may_receive) && !caller_is_forked(thread);
+    return ((names_source || !may_receive) &&
+            !caller_is_forked(lookup->thread)) ||
+           (!makes_path && follows_destination(lookup, destination));
 }
 
-static bool checks_destination(uint32_t thread,
-                               const struct caller_path *path,
-                               const char *name)
+static bool checks_destination(const struct lookup *lookup)
 {
-    static const char *const coreutils[] = { "cp", "mv", "ln", "install" };
+    static const char *const coreutils[] = { "cp", "mv", "ln", "install",
+                                             NULL };
     char program[CALLER_PROGRAM_SIZE];
     struct words words = { .text = NULL };
-    bool is_coreutils = false;
     bool checks;
 
-    caller_program(thread, program);
-    for (size_t i = 0; i < sizeof coreutils / sizeof coreutils[0]; i++) {
-        is_coreutils |= strcmp(program, coreutils[i]) == 0;
-    }
-    if (is_coreutils) {
-        checks = read_words(thread, &words) && !coreutils_reads(&words, path);
+    caller_program(lookup->thread, program);
+    if (is_one_of(program, coreutils)) {
+        checks = read_words(lookup->thread, &words) &&
+                 !coreutils_reads(&words, &lookup->path);
     } else {
-        checks = strcmp(program, "rsync") == 0 && read_words(thread, &words) &&
-                 !rsync_reads(thread, &words, name);
+        checks = strcmp(program, "rsync") == 0 &&
+                 read_words(lookup->thread, &words) &&
+                 !rsync_reads(lookup, &words);
     }
     free(words.text);
     return checks;
@@ -181,8 +290,9 @@ static bool checks_destination(uint32_t thread,
 
 bool snapdir_gives_way(uint32_t thread, const char *name)
 {
-    struct caller_path path;
+    struct lookup lookup = { .thread = thread, .name = name };
 
-    return caller_path(thread, &path) && ends_with_name(path.text, name) &&
-           (path.is_created || checks_destination(thread, &path, name));
+    return caller_path(thread, &lookup.path) &&
+           ends_with_name(lookup.path.text, name) &&
+           (lookup.path.is_created || checks_destination(&lookup));
 }

@@ -10,6 +10,7 @@ makers=(
     'mkdir .snapshots' 'mkdir -p .snapshots/old/new' 'echo new >.snapshots' 'mkfifo .snapshots'
     'ln -s file .snapshots' 'ln file .snapshots' 'mv file .snapshots' 'mkdir d && mv -T d .snapshots'
     'python3 -c "import os; os.rename(\"file\", \".snapshots\")"' 'install -d .snapshots' 'cp file .snapshots'
+    'rsync -a --mkpath file .snapshots/new/'
 )
 # These copy the entry .snapshots of $from.
 # shellcheck disable=SC2016
@@ -17,6 +18,8 @@ copiers=(
     'cp -a $from/. .' 'cp -a $from/.snapshots .' 'cp -a $from/.snapshots $PWD/.snapshots' 'cp -a -t . $from/.snapshots'
     'rsync -a $from/ .' 'rsync -rl --delete-before $from/ $PWD' 'rsync -a $from/.snapshots $PWD/'
     'rsync -a --delete -e $work/shell $from/ host:$PWD' 'rsync -a -e $work/shell host:$from/.snapshots .'
+    'rsync -a $from/ . --exclude none' 'rsync -a --link-dest=$mnt/.snapshots/old/$n $from/ .'
+    'rsync -a --compare-dest ../.snapshots/old $from/ $PWD'
     'tar -C $from -cf - . | tar -xf -' 'cp -a $from $work/spare && mv $work/spare/.snapshots . && rmdir $work/spare'
 )
 # These copy the snapshot's file to somewhere below $to.
@@ -26,6 +29,10 @@ readers=(
     'rsync -a .snapshots $to' 'rsync -aR .snapshots/old/file $to' 'rsync -a $PWD/.snapshots/old/ $to'
     'echo .snapshots/old/file | rsync -a --files-from=- . $to' 'rsync -a -e $work/shell host:$PWD/.snapshots $to'
     'rsync -a --copy-dest=$PWD/.snapshots/old --size-only $work/decoy/ $to' 'tar -cf - .snapshots | tar -C $to -xf -'
+    'echo .snapshots/old/file | rsync -a --chown root:root --files-from - . $to'
+    '! rsync -acni file .snapshots/old/ | grep . && rsync -acn $PWD/ $PWD/.snapshots/old && cp file $to'
+    'rsync -an -e $work/shell $PWD/ host:$PWD/.snapshots/old/ && cp file $to'
+    'rm file && rsync -a --size-only --copy-dest=.snapshots/old $work/decoy/file ./ && cp file $to'
     '(cd .snapshots/old && rsync -a . $to)' 'ln -s .snapshots/old link && rsync -a link/ $to'
     'ls -ld .snapshots && rsync .snapshots && cat "$(realpath .snapshots/old/file)" >$to/file'
 )
