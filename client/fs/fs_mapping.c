@@ -135,7 +135,8 @@ bool fs_cache_may_be_filling(struct fs_file *file, uint64_t *ret_size)
 
     fs_attr_overlay(file->inode, &attr);
     *ret_size = attr.size;
-    return inode_stores_may_be_direct(file->inode);
+    return inode_stores_may_be_direct(file->inode,
+                                      fs_st_ino(file->client, attr.ino));
 }
 
 static void post_written(const void *argument)

@@ -31,6 +31,7 @@ struct pages_worker;
 struct inode_stores {
     uint32_t threads[INODE_STORES_THREADS_MAX]; /* the latest first */
     int64_t next_check_ns;                      /* clock_mono_ns() */
+    int64_t next_search_ns;                     /* likewise */
     unsigned n_threads;
     unsigned n_checks;
     bool is_mapped; /* the result of the last check */

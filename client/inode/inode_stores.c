@@ -1,6 +1,7 @@
 #include "client/inode/inode_stores.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/thread/process.h"
@@ -13,6 +14,12 @@
 #define FREE_CHECKS 64u
 #define CHECK_SHARE 100
 #define MAPPED_NS   INT64_C(1000000000)
+
+/* A copy of a sparse file seeks for each hole. It spends at most 1/SEARCH_SHARE
+ * of its time on searching all processes for mappings, averaged over
+ * SEARCH_BURST_NS. */
+#define SEARCH_SHARE    10
+#define SEARCH_BURST_NS INT64_C(5000000000)
 
 static bool are_possible_locked(const struct inode_pages *pages)
 {
@@ -62,23 +69,32 @@ bool inode_stores_were_likely(struct inode *inode)
     return are_possible_locked(&inode->pages) && inode->pages.stores.is_mapped;
 }
 
-/* If /proc shows none of the threads, only their own calls keep the cache. */
+/* A child inherits descriptors and mappings without a request. */
+static struct process_set find_users(const struct inode_stores *stores)
+{
+    struct process_set users = { .n = 0 };
+
+    for (size_t i = 0; i < stores->n_threads; i++) {
+        process_set_add_family(&users, (pid_t)stores->threads[i]);
+    }
+    return users;
+}
+
+/* If /proc shows none of the users, only their own calls keep the cache. */
 static bool is_mapped(const struct inode_stores *stores,
                       uint32_t caller,
                       uint64_t st_ino)
 {
+    struct process_set users = find_users(stores);
     bool is_any_visible = false;
+    bool is_found = false;
 
-    for (size_t i = 0; i < stores->n_threads; i++) {
-        bool is_found = false;
-
-        is_any_visible |= process_find_writable_mapping(
-            (pid_t)stores->threads[i], st_ino, &is_found);
-        if (is_found) {
-            return true;
-        }
+    for (size_t i = 0; i < users.n && !is_found; i++) {
+        is_any_visible |=
+            process_find_stores(users.threads[i], st_ino, &is_found);
     }
-    return !is_any_visible && !has_thread(stores, caller);
+    process_set_free(&users);
+    return is_found || (!is_any_visible && !has_thread(stores, caller));
 }
 
 bool inode_stores_are_likely(struct inode *inode,
@@ -111,18 +127,38 @@ bool inode_stores_are_likely(struct inode *inode,
     return copy.is_mapped;
 }
 
-bool inode_stores_may_be_direct(struct inode *inode)
+bool inode_stores_may_be_direct(struct inode *inode, uint64_t st_ino)
 {
+    struct inode_stores *stores = &inode->pages.stores;
+    int64_t began_ns = clock_mono_ns();
+    struct process_set users;
     struct inode_stores copy;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    copy = inode->pages.stores;
+    copy = *stores;
     (void)pthread_mutex_unlock(&inode->table->lock);
-    for (size_t i = 0; i < copy.n_threads && !copy.has_direct_io; i++) {
-        copy.has_direct_io = process_has_direct_io((pid_t)copy.threads[i]);
+    if (copy.has_direct_io) {
+        return true;
     }
+    users = find_users(&copy);
+    if (began_ns >= copy.next_search_ns) {
+        process_set_add_mappers(&users, st_ino);
+        copy.next_search_ns =
+            MAX(copy.next_search_ns, began_ns - SEARCH_BURST_NS) +
+            SEARCH_SHARE * (clock_mono_ns() - began_ns);
+    }
+    for (size_t i = 0; i < users.n && !copy.has_direct_io; i++) {
+        struct process_maps maps = process_maps_read(users.threads[i]);
+
+        copy.has_direct_io = process_maps_has(&maps, st_ino) &&
+                             process_has_direct_io(users.threads[i]);
+        process_maps_free(&maps);
+    }
+    process_set_free(&users);
     LOCK_GUARD(&inode->table->lock);
-    inode->pages.stores.has_direct_io |=
-        copy.has_direct_io && inode->pages.n_read_write > 0;
+    if (inode->pages.n_read_write > 0) {
+        stores->has_direct_io |= copy.has_direct_io;
+        stores->next_search_ns = copy.next_search_ns;
+    }
     return copy.has_direct_io;
 }

@@ -4,7 +4,8 @@
  * The kernel reports neither a mapping nor a store to it. Such pages are
  * *possible* while the file is open with O_RDWR and has cached pages. A mapping
  * keeps its handle open, also after close(2). They are *likely* if /proc shows
- * the mapping in a thread that has opened the file or has filled its pages.
+ * the mapping in a thread that has opened the file or has filled its pages, or
+ * in a descendant.
  *
  * The only way to have them written back is to drop them from the cache. So the
  * mount does that for a hole if they are possible, because a wrong hole loses
@@ -32,7 +33,7 @@ bool inode_stores_are_likely(struct inode *inode,
 /* Whether they are possible, and the last check has found them likely. */
 bool inode_stores_were_likely(struct inode *inode);
 
-/* Whether direct I/O may be filling mapped pages, because /proc has shown one
- * of the threads with an O_DIRECT descriptor. Dropping such a page would lose
- * what arrives in it. May read /proc. */
-bool inode_stores_may_be_direct(struct inode *inode);
+/* Whether direct I/O may be filling mapped pages, because /proc has shown a
+ * process with a mapping and an O_DIRECT descriptor. Dropping such a page would
+ * lose what arrives in it. May read /proc. */
+bool inode_stores_may_be_direct(struct inode *inode, uint64_t st_ino);

@@ -1,5 +1,6 @@
 #include "common/thread/process.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -79,18 +80,24 @@ struct mapping {
 };
 
 /* A line has: addresses, permissions, offset, device, inode number, path. */
-static bool read_mapping(FILE *file, struct mapping *ret_mapping)
+static bool parse_mapping(const char *line, struct mapping *ret_mapping)
 {
     char permissions[5] = "";
-    char number[21];
+    char number[21] = "";
+    int n = sscanf(line, "%*s %4s %*s %*s %20s", permissions, number);
 
-    if (fscanf(file, "%*s %4s %*s %*s %20s%*[^\n]", permissions, number) != 2) {
-        return false;
-    }
     *ret_mapping = (struct mapping){ .number = strtoull(number, NULL, 10),
                                      .is_shared = permissions[3] == 's',
                                      .is_writable = permissions[1] == 'w' };
-    return true;
+    return n == 2;
+}
+
+static bool read_mapping(FILE *file, struct mapping *ret_mapping)
+{
+    char line[128];
+
+    return fscanf(file, " %127[^\n]%*[^\n]", line) == 1 &&
+           parse_mapping(line, ret_mapping);
 }
 
 struct process_maps process_maps_read(pid_t thread)
@@ -121,13 +128,40 @@ bool process_maps_has(const struct process_maps *maps, uint64_t number)
     return false;
 }
 
-bool process_find_writable_mapping(pid_t thread,
-                                   uint64_t number,
-                                   bool *ret_is_found)
+/* In smaps, the line of each mapping is followed by lines of "Key: value". The
+ * kernel walks the process's page tables for them, which is slow. */
+static bool has_dirty_pages(pid_t thread, uint64_t number)
+{
+    FILE *file = process_open(thread, "smaps");
+    struct mapping mapping = { .is_shared = false };
+    bool is_dirty = false;
+    char *line = NULL;
+    size_t capacity = 0;
+
+    if (file == NULL) {
+        return false;
+    }
+    while (!is_dirty && getline(&line, &capacity, file) > 0) {
+        if (!isupper((unsigned char)line[0])) {
+            (void)parse_mapping(line, &mapping);
+        } else if (mapping.is_shared && mapping.number == number) {
+            const char *dirty = strstr(line, "_Dirty:");
+
+            is_dirty = dirty != NULL &&
+                       strtoull(dirty + strlen("_Dirty:"), NULL, 10) > 0;
+        }
+    }
+    free(line);
+    (void)fclose(file);
+    return is_dirty;
+}
+
+bool process_find_stores(pid_t thread, uint64_t number, bool *ret_is_found)
 {
     FILE *file = process_open(thread, "maps");
     struct mapping mapping;
     bool has_any = false; /* a zombie has none */
+    bool is_mapped = false;
 
     *ret_is_found = false;
     if (file == NULL) {
@@ -135,10 +169,15 @@ bool process_find_writable_mapping(pid_t thread,
     }
     while (!*ret_is_found && read_mapping(file, &mapping)) {
         has_any = true;
-        *ret_is_found = mapping.is_shared && mapping.is_writable &&
-                        mapping.number == number;
+        if (mapping.is_shared && mapping.number == number) {
+            is_mapped = true;
+            *ret_is_found = mapping.is_writable;
+        }
     }
     (void)fclose(file);
+    if (is_mapped && !*ret_is_found) { /* mprotect(2) may have followed them */
+        *ret_is_found = has_dirty_pages(thread, number);
+    }
     return has_any;
 }
 
@@ -181,4 +220,94 @@ bool process_has_direct_io(pid_t thread)
     }
     (void)closedir(directory);
     return is_found;
+}
+
+static void add_thread(struct process_set *set, pid_t thread)
+{
+    for (size_t i = 0; i < set->n; i++) {
+        if (set->threads[i] == thread) {
+            return;
+        }
+    }
+    if (thread > 0 && ARRAY_GROW(&set->threads, set->n) == 0) {
+        set->threads[set->n++] = thread;
+    }
+}
+
+static void add_children(struct process_set *set, pid_t thread)
+{
+    char text[32];
+    FILE *file;
+
+    (void)snprintf(text, sizeof text, "task/%d/children", (int)thread);
+    file = process_open(thread, text);
+    if (file == NULL) {
+        return;
+    }
+    while (fscanf(file, "%20s", text) == 1) {
+        add_thread(set, (pid_t)strtol(text, NULL, 10));
+    }
+    (void)fclose(file);
+}
+
+/* 0 if the thread is not visible. */
+static pid_t find_main_thread(pid_t thread)
+{
+    FILE *file = process_open(thread, "status");
+    char line[128];
+    long id = 0;
+
+    if (file == NULL) {
+        return 0;
+    }
+    while (id == 0 && fgets(line, sizeof line, file) != NULL) {
+        if (strncmp(line, "Tgid:", strlen("Tgid:")) == 0) {
+            id = strtol(line + strlen("Tgid:"), NULL, 10);
+        }
+    }
+    (void)fclose(file);
+    return (pid_t)id;
+}
+
+void process_set_add_family(struct process_set *set, pid_t thread)
+{
+    pid_t main_thread = find_main_thread(thread);
+    size_t next = set->n;
+
+    if (main_thread == 0) {
+        return;
+    }
+    add_thread(set, thread);
+    if (main_thread != thread) {
+        add_children(set, main_thread);
+    }
+    for (; next < set->n; next++) {
+        add_children(set, set->threads[next]);
+    }
+}
+
+void process_set_add_mappers(struct process_set *set, uint64_t number)
+{
+    DIR *directory = opendir("/proc");
+    const struct dirent *entry;
+
+    if (directory == NULL) {
+        return;
+    }
+    while ((entry = readdir(directory)) != NULL) {
+        pid_t process = (pid_t)strtol(entry->d_name, NULL, 10);
+        struct process_maps maps = process_maps_read(process);
+
+        if (process_maps_has(&maps, number)) {
+            add_thread(set, process);
+        }
+        process_maps_free(&maps);
+    }
+    (void)closedir(directory);
+}
+
+void process_set_free(struct process_set *set)
+{
+    free(set->threads);
+    *set = (struct process_set){ .n = 0 };
 }

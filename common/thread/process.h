@@ -31,12 +31,24 @@ struct process_maps process_maps_read(pid_t thread);
 bool process_maps_has(const struct process_maps *maps, uint64_t number);
 void process_maps_free(struct process_maps *maps);
 
-/* Find out whether the thread's process can store to a file with this st_ino
- * through a shared mapping. Returns false if the thread is not visible or may
- * not be traced. */
-bool process_find_writable_mapping(pid_t thread,
-                                   uint64_t number,
-                                   bool *ret_is_found);
+/* Find out whether the thread's process may have stored to a file with this
+ * st_ino: it has a shared mapping that is writable, or that has dirty pages.
+ * Returns false if the thread is not visible or may not be traced. */
+bool process_find_stores(pid_t thread, uint64_t number, bool *ret_is_found);
+
+/* A set of threads. It leaves out what there is no memory for. */
+struct process_set {
+    pid_t *threads; /* owned */
+    size_t n;
+};
+
+/* Add the thread, and the descendants of it and of its main thread. */
+void process_set_add_family(struct process_set *set, pid_t thread);
+
+/* Add all processes that have a shared mapping of a file with this st_ino. */
+void process_set_add_mappers(struct process_set *set, uint64_t number);
+
+void process_set_free(struct process_set *set);
 
 /* Whether the thread's process has a descriptor with O_DIRECT. False if it is
  * not visible. */

@@ -4,6 +4,7 @@ import errno
 import mmap
 import os
 import random
+import socket
 import subprocess
 import sys
 
@@ -87,27 +88,89 @@ def stat_shows_the_stores_to_a_mapping(path, other):
     assert seen == shown(path) == shown(other)
 
 
+def stat_shows_the_stores_to_a_mapping_that_has_become_read_only(path, _):
+    with mapped(path, b"y" * BLOCK) as mapping:
+        before = shown(path)
+        mapping.store(0, b"x")
+        mapping.protect()
+        assert shown(path)["mtime"] > before["mtime"]
+
+
+@contextlib.contextmanager
+def child_process(steps, is_daemon=False):
+    """Yields a function that lets a child run the generator to its next yield."""
+    ours, theirs = socket.socketpair()
+    pid = os.fork()
+    if pid == 0:
+        try:
+            ours.close()
+            if not is_daemon or os.fork() == 0:
+                while theirs.recv(1):
+                    next(steps)
+                    theirs.send(b".")
+        finally:
+            os._exit(0)
+    theirs.close()
+
+    def step():
+        ours.send(b".")
+        assert ours.recv(1), "the child has failed"
+
+    with ours:
+        try:
+            yield step
+        finally:
+            ours.shutdown(socket.SHUT_WR)
+            ours.recv(1)
+            os.waitpid(pid, 0)
+
+
+def stat_shows_the_stores_of_a_child(path, _):
+    def store(fd):
+        mapping = ranges.Mapping(fd, BLOCK)
+        mapping.store(0, b"x")
+        yield
+
+    with open(path, "w+b", buffering=0) as file:
+        file.write(b"y" * BLOCK)
+        os.pread(file.fileno(), BLOCK, 0)  # so that no request names the child
+        before = shown(path)
+        with child_process(store(file.fileno())) as step:
+            step()
+            assert shown(path)["mtime"] > before["mtime"]
+
+
 def looking_at_a_file_loses_no_direct_read_into_its_mapping(path, other):
     size = 16 * MIB
     content = os.urandom(size)
     with open(other + ".source", "wb") as file:
         file.write(content)
-    source = os.open(other + ".source", os.O_RDONLY | os.O_DIRECT)
+
+    def read_directly(fd):
+        source = os.open(other + ".source", os.O_RDONLY | os.O_DIRECT)
+        mapping = mmap.mmap(fd, size)
+        yield
+        assert os.preadv(source, [mapping], 0) == size
+        mapping.flush()
+        yield
+
     look = ("import os, sys\nfd = os.open(sys.argv[1], os.O_RDONLY)\nprint(flush=True)\n"
             "while True: os.stat(sys.argv[1]); os.lseek(fd, 0, os.SEEK_HOLE)")
-    with open(path, "w+b") as file:
-        file.truncate(size)
-        with mmap.mmap(file.fileno(), size) as mapping, \
-                subprocess.Popen([sys.executable, "-c", look, path],
-                                 stdout=subprocess.PIPE) as looker:
-            try:
-                looker.stdout.readline()
-                assert os.preadv(source, [mapping], 0) == size
-                mapping.flush()
-            finally:
-                looker.kill()
-    os.close(source)
-    assert read(other) == content
+    for is_daemon in False, True:
+        with open(path, "w+b", buffering=0) as file, \
+                child_process(read_directly(file.fileno()), is_daemon) as step:
+            file.truncate(size)
+            step()
+            file.read()
+            assert os.lseek(file.fileno(), 0, os.SEEK_HOLE) == size, is_daemon
+            with subprocess.Popen([sys.executable, "-c", look, path],
+                                  stdout=subprocess.PIPE) as looker:
+                try:
+                    looker.stdout.readline()
+                    step()
+                finally:
+                    looker.kill()
+        assert read(other) == content, is_daemon
 
 
 def a_set_id_file_replaces_another(path, other):
@@ -267,6 +330,8 @@ def only_programs_change_what_stat_has_shown(path, other):
 
 checks.run([seeks_find_the_stores_to_a_mapping, copies_have_the_stores_to_a_mapping,
             stat_shows_the_stores_to_a_mapping,
+            stat_shows_the_stores_to_a_mapping_that_has_become_read_only,
+            stat_shows_the_stores_of_a_child,
             looking_at_a_file_loses_no_direct_read_into_its_mapping,
             a_set_id_file_replaces_another,
             a_commit_keeps_the_ctime_of_a_later_change, only_programs_change_what_stat_has_shown,

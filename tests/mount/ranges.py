@@ -33,6 +33,10 @@ class Mapping:
         assert offset + len(data) <= self.size
         ctypes.memmove(self.address + offset, data, len(data))
 
+    def protect(self):
+        check(libc.mprotect(ctypes.c_void_p(self.address), ctypes.c_size_t(self.size),
+                            mmap.PROT_READ), "mprotect")
+
     def sync(self):
         check(libc.msync(ctypes.c_void_p(self.address), ctypes.c_size_t(self.size), MS_SYNC),
               "msync")
