@@ -16,6 +16,10 @@ blocks() {
         python3 -c 'import json, sys; print(*[n["blocks"] for n in json.load(sys.stdin)["nodes"] if n["id"] == int(sys.argv[1])])' "$1"
 }
 
+has_blocks() {
+    [ "$(blocks "$1")" -gt 0 ]
+}
+
 # Where the blocks of small files are, before a change.
 note_blocks() {
     gabion node list --json | python3 "$here/moves.py" note "$work/cluster" "$work/blocks"
@@ -61,10 +65,11 @@ expect_error "4+2 blocks need 6 nodes" gabion node drain 1
 for id in 7 8; do
     [ "$(cluster add)" = $id ] || fail "node $id has another id"
 done
-wait_whole "with eight nodes"
+# A node gets its share only once it has registered, and until then nothing is misplaced.
 for id in 7 8; do
-    [ "$(blocks $id)" -gt 0 ] || fail "node $id has got nothing"
+    wait_until 240 has_blocks $id || fail "node $id has got nothing"
 done
+wait_whole "with eight nodes"
 check_old "with eight nodes"
 [ "$(df --output=size -B1 "$mnt" | tail -1)" -gt 0 ] || fail "df shows nothing"
 check_moves "with eight nodes"
