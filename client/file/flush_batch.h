@@ -32,8 +32,8 @@ struct flush_item {
     uint64_t base_version; /* of the file before any of this data */
 
     /* Set by the later steps. */
-    bool is_awaited;       /* see session_awaiting() */
     uint64_t op_position;  /* of its commit */
+    bool is_awaited;       /* see session_awaiting() */
     bool is_small_packed;  /* the pack has a copy of its small buffer */
     uint64_t small_offset; /* of that copy */
     size_t first_extent;

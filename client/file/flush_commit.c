@@ -384,6 +384,7 @@ static void take_results(const struct flush *flush)
         for (size_t end = at + part->commit.n_writes; at < end; at++) {
             struct flush_item *item = commits->items[at];
 
+            assert(item != NULL);
             item->ticket = commits->tickets[i];
             if (part->rc == 0 || item->ticket != NULL) {
                 objects_committed(flush, item);

@@ -187,6 +187,12 @@ void process_maps_free(struct process_maps *maps)
     *maps = (struct process_maps){ .n = 0 };
 }
 
+static const struct dirent *next_entry(DIR *directory)
+{
+    /* No other thread has the stream. NOLINTNEXTLINE(concurrency-mt-unsafe) */
+    return readdir(directory);
+}
+
 static bool is_direct(pid_t thread, const char *descriptor)
 {
     char text[64];
@@ -215,7 +221,7 @@ bool process_has_direct_io(pid_t thread)
     if (directory == NULL) {
         return false;
     }
-    while (!is_found && (entry = readdir(directory)) != NULL) {
+    while (!is_found && (entry = next_entry(directory)) != NULL) {
         is_found = entry->d_name[0] != '.' && is_direct(thread, entry->d_name);
     }
     (void)closedir(directory);
@@ -294,7 +300,7 @@ void process_set_add_mappers(struct process_set *set, uint64_t number)
     if (directory == NULL) {
         return;
     }
-    while ((entry = readdir(directory)) != NULL) {
+    while ((entry = next_entry(directory)) != NULL) {
         pid_t process = (pid_t)strtol(entry->d_name, NULL, 10);
         struct process_maps maps = process_maps_read(process);
 

@@ -92,7 +92,7 @@ static bool is_operand(const char *word,
     return word[0] != '-' && !is_one_of(previous, valued);
 }
 
-/* The last operand, unless it is the only one. */
+/* The last operand; an empty string if it is the only one. */
 static const char *find_destination(const struct words *words,
                                     const char *const *valued)
 {
@@ -108,7 +108,7 @@ static const char *find_destination(const struct words *words,
         }
         previous = word;
     }
-    return n_operands > 1 ? last : NULL;
+    return n_operands > 1 ? last : "";
 }
 
 static bool has_target_option(const struct words *words)
@@ -132,7 +132,7 @@ static bool coreutils_reads(const struct words *words,
 {
     static const char *const valued[] = { "-S", "-g", "-m", "-o", NULL };
     const char *destination =
-        has_target_option(words) ? NULL : find_destination(words, valued);
+        has_target_option(words) ? "" : find_destination(words, valued);
     const char *previous = "";
 
     FOR_EACH_ARGUMENT(word, words)
@@ -214,8 +214,7 @@ static bool follows_destination(const struct lookup *lookup,
 {
     char top[PATH_MAX];
 
-    return destination != NULL &&
-           find_component(destination, lookup->name) != NULL &&
+    return find_component(destination, lookup->name) != NULL &&
            !ends_with_name(destination, lookup->name) &&
            !(caller_directory(lookup->thread, AT_FDCWD, top) &&
              find_component(top, lookup->name) != NULL);

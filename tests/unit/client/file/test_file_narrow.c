@@ -26,9 +26,9 @@ static void expect_narrow(uint64_t ino, size_t size, uint32_t policy)
 /* Nothing is sent yet; some stripes are; all are, and only the sync is left. */
 START_TEST(an_object_that_was_begun_is_stored_again_narrowly)
 {
-    static const size_t sizes[][2] = { { 300 * KIB, 300 * KIB },
-                                       { 2 * MIB + 1, 7 * MIB },
-                                       { 2 * MIB, 2 * MIB } };
+    static const size_t sizes[][2] = { { (size_t)300 * KIB, (size_t)300 * KIB },
+                                       { (size_t)2 * MIB + 1, (size_t)7 * MIB },
+                                       { (size_t)2 * MIB, (size_t)2 * MIB } };
     struct file *file = create_file(INO);
 
     ck_assert_int_eq(write_at(file, 0, sizes[_i][0]), 0);
@@ -50,7 +50,7 @@ START_TEST(the_files_of_a_pack_that_is_too_wide_are_stored)
 
     for (uint64_t i = 0; i < 3; i++) {
         files[i] = create_file(INO + i);
-        ck_assert_int_eq(write_at(files[i], 0, 100 * KIB), 0);
+        ck_assert_int_eq(write_at(files[i], 0, (size_t)100 * KIB), 0);
     }
     take_down_two();
     ck_assert_int_eq(file_store_sync(file_fake_store(fake), &n_lost), 0);
@@ -59,7 +59,7 @@ START_TEST(the_files_of_a_pack_that_is_too_wide_are_stored)
         file_put(files[i]);
     }
     for (uint64_t i = 0; i < 3; i++) {
-        expect_narrow(INO + i, 100 * KIB, policy_pack(2, 2));
+        expect_narrow(INO + i, (size_t)100 * KIB, policy_pack(2, 2));
     }
 }
 END_TEST
