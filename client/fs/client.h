@@ -101,6 +101,7 @@ struct client {
     /* Sends all cached changes when a map has draining realms. After
      * fs_expect_disconnect(), it ends the retries once all are saved. */
     struct worker drainer;
+    struct worker connector; /* runs once, in fs_cache_attach() */
     _Atomic bool expects_disconnect TRANSIENT;
     _Atomic bool is_draining CACHED; /* set before `meta` refuses writes */
     _Atomic uint64_t draining_version CACHED; /* of the current map; or 0 */

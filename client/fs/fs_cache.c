@@ -28,19 +28,33 @@ static int revalidate_or_drop(void *context, struct inode *inode)
     return fs_cache_revalidate(client, inode);
 }
 
+/* A worker_step. The first close(2) would otherwise wait for a handshake with
+ * each node, one after the other. */
+static int64_t connect_to_nodes(void *context)
+{
+    struct client *client = context;
+
+    block_client_prepare(client->blocks);
+    return WORKER_NO_TIMER;
+}
+
 int fs_cache_attach(struct client *client, const struct fs_cache_hooks *hooks)
 {
     const struct inode_pages_hooks pages = { .invalidate =
                                                  fs_cache_invalidate_data,
                                              .revalidate = revalidate_or_drop,
                                              .context = client };
+    int rc;
 
     client->cache = *hooks;
     inode_table_set_kernel(client->inodes, hooks->invalidate_attr, hooks->prune,
                            hooks->context);
     inode_table_limit_lookups(
         client->inodes, (size_t)(client->config.cache_size / CACHE_PER_INODE));
-    return inode_pages_start(client->inodes, &pages);
+    rc = inode_pages_start(client->inodes, &pages);
+    return rc != 0 ? rc
+                   : worker_start(&client->connector, "connect",
+                                  connect_to_nodes, client, 0);
 }
 
 void fs_cache_stop(struct client *client)
@@ -50,6 +64,7 @@ void fs_cache_stop(struct client *client)
 
 void fs_cache_detach(struct client *client)
 {
+    worker_stop(&client->connector);
     fs_cache_stop(client);
     inode_table_set_kernel(client->inodes, NULL, NULL, NULL);
     client->cache = (struct fs_cache_hooks){ .context = NULL };

@@ -85,9 +85,6 @@ int fs_cache_lookup(struct client *client,
     int rc;
 
     *ret_is_alias = false;
-    if (meta_client_round_trip_ms(client->meta) >= META_FAR_MS) {
-        block_client_prepare(client->blocks);
-    }
     if (fs_check_name(name->name) != 0) {
         return fs_lookup(client, name->parent, name->name, ret_entry);
     }
