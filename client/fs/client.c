@@ -7,13 +7,8 @@
 #include <sys/stat.h>
 
 #include "cluster/calls/cluster_client.h"
-#include "cluster/map/cluster_classes.h"
-#include "cluster/map/pair.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
-#include "common/object/policy.h"
-#include "common/object/write_outage.h"
-#include "common/object/write_quorum.h"
 #include "common/thread/cpu_load.h"
 #include "common/thread/thread_pool.h"
 
@@ -148,176 +143,6 @@ static int open_data(struct client *client)
     }
     objio.io = block_client_io(client->blocks);
     return objio_new(&objio, &client->objio);
-}
-
-static void apply_limits(struct client *client, const struct cluster_map *map)
-{
-    struct cluster_limits limits = restrictions_limits(&client->config, map);
-
-    __atomic_store_n(&client->ops_max, limits.ops, __ATOMIC_RELAXED);
-    objio_set_throttled(client->objio, limits.ops != 0 || limits.bytes != 0);
-}
-
-/* Drop what is cached of the slots that have moved. */
-static void follow_slots(struct client *client, const struct cluster_map *map)
-{
-    bool has_gained[SHARDS_MAX] = { false };
-
-    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
-        if (inode_table_set_shard(client->inodes, slot,
-                                  map->slot_shard[slot])) {
-            has_gained[map->slot_shard[slot]] = true;
-        }
-    }
-    for (uint32_t shard = 0; shard < map->n_shards; shard++) {
-        if (has_gained[shard]) {
-            inode_recall_all(client->inodes, shard);
-        }
-    }
-}
-
-/* Only a restore takes shards away or undoes moves. The client cannot follow,
- * and would find no files in the shards that it asks. */
-static void check_restored(struct client *client, const struct cluster_map *map)
-{
-    if ((map->slots_version < meta_client_slots_version(client->meta) ||
-         map->n_shards < meta_client_n_shards(client->meta)) &&
-        !__atomic_exchange_n(&client->has_lost_slots, true, __ATOMIC_RELAXED)) {
-        log_error("the cluster was restored to an earlier arrangement of its "
-                  "shards: mount it again, or restart the gateway");
-    }
-}
-
-#define DRAIN_RETRY_MS 1000
-#define SAVED_POLL_MS  50
-
-/* Returns the delay until the next check. Data may turn into a deferred op, so
- * it is checked first. */
-static int64_t stop_retrying_if_saved(struct client *client)
-{
-    if (file_store_has_unsaved(client->files) ||
-        session_n_deferred(client->session) > 0) {
-        return SAVED_POLL_MS;
-    }
-    meta_client_stop_retrying(client->meta);
-    return WORKER_NO_TIMER;
-}
-
-/* A worker_step. The client already refuses new writes in those realms. */
-static int64_t drain(void *context)
-{
-    struct client *client = context;
-    uint64_t version = client->draining_version;
-
-    if (client->expects_disconnect) {
-        return stop_retrying_if_saved(client);
-    }
-    if (version > client->drained_version) {
-        if (fs_cache_write_all_mapped(client) != 0 || fs_sync(client) != 0) {
-            return DRAIN_RETRY_MS;
-        }
-        client->drained_version = version;
-    }
-    return WORKER_NO_TIMER;
-}
-
-static void note_draining(struct client *client, const struct cluster_map *map)
-{
-    client->draining_version = map->has_draining ? map->version : 0;
-    worker_wake(&client->drainer);
-}
-
-Gabion__SavedNodes *client_list_nodes(const struct cluster_map *map,
-                                      struct arena *arena)
-{
-    Gabion__SavedNodes *saved = SAVED_NEW(arena, saved_nodes);
-
-    saved->address = ARENA_NEW(arena, char *, map->n_nodes);
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        saved->address[saved->n_address++] =
-            arena_strdup(arena, map->nodes[i].address);
-    }
-    return saved;
-}
-
-/* A successor must not depend on the nodes that the mount command has named. */
-static void record_nodes(struct client *client, const struct cluster_map *map)
-{
-    struct arena arena = { 0 };
-
-    ledger_put(client->config.ledger, LEDGER_KEY(LEDGER_NODES, 0, 0),
-               &client_list_nodes(map, &arena)->base);
-    arena_close(&arena);
-}
-
-/* What writes do when nodes are full or down. */
-static void follow_write_rules(struct client *client,
-                               const struct cluster_map *map)
-{
-    write_quorum_waive(client->objio, pair_is_detached(map));
-    write_outage_allow_narrowing(client->objio,
-                                 cluster_classes_may_narrow(map));
-    __atomic_store_n(&client->spilling, cluster_classes_spilling(map),
-                     __ATOMIC_RELAXED);
-}
-
-/* The caches learn of a move before any request goes to the new shard. The
- * shards validate the map for the rest. The placement comes last, because its
- * nodes must be known by then. */
-static int follow_map(void *context, struct cluster_map *newer)
-{
-    struct client *client = context;
-    int rc;
-
-    check_restored(client, newer);
-    if (newer->slots_version > meta_client_slots_version(client->meta)) {
-        follow_slots(client, newer);
-    }
-    client->is_draining = newer->has_draining;
-    rc = meta_client_set_map(client->meta, newer);
-    note_draining(client, newer);
-    if (rc == 0) {
-        rc = block_client_set_map(client->blocks, newer);
-    }
-    if (rc == 0) {
-        apply_limits(client, newer);
-        follow_write_rules(client, newer);
-        record_nodes(client, newer);
-        __atomic_store_n(&client->default_policy,
-                         policy_pack(newer->policy.k, newer->policy.m),
-                         __ATOMIC_RELAXED);
-        mount_keys_set_map(client->keys, newer);
-        objio_set_placement(client->objio, newer->placement,
-                            cluster_map_layout(newer));
-    }
-    return rc;
-}
-
-/* Start following the map, and create the components that query the watch. */
-static int watch_map(struct client *client)
-{
-    struct policies_config policies = { .rpc = client->rpc,
-                                        .keys = mount_keys_ring(client->keys),
-                                        .timeout_ms = client->config.timeout_ms,
-                                        .is_interrupted =
-                                            client->is_interrupted };
-    int rc;
-
-    apply_limits(client, client->map);
-    follow_write_rules(client, client->map);
-    record_nodes(client, client->map);
-    note_draining(client, client->map);
-    rc = map_watch_new(client->rpc, client->map, client->config.identity,
-                       follow_map, client, &client->watch);
-    if (rc == 0) {
-        map_watch_set_seeds(client->watch, client->config.seeds,
-                            client->config.n_seeds);
-        policies.watch = client->watch;
-        policies_init(&client->policies, &policies);
-        statfs_cache_init(&client->statfs, client->rpc, client->watch,
-                          client->meta);
-    }
-    return rc;
 }
 
 /* Record the session, so that the next client on this machine can close it if
@@ -540,7 +365,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
         rc = open_data(client);
     }
     if (rc == 0) {
-        rc = watch_map(client);
+        rc = client_watch_map(client);
     }
     if (rc == 0) {
         agreed_time_refresh(map_watch_time(client->watch));
@@ -575,7 +400,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
                              client->leases, client->files);
     }
     if (rc == 0) {
-        rc = worker_start(&client->drainer, "drain", drain, client, 0);
+        rc = worker_start(&client->drainer, "drain", client_drain, client, 0);
     }
     return rc;
 }
@@ -646,57 +471,6 @@ void fs_cancel_waits(struct client *client)
 {
     fs_appends_stop(client->appends);
     file_locks_stop(client->locks);
-}
-
-static void describe_unsaved(size_t n_names,
-                             uint64_t n_bytes,
-                             int rc,
-                             struct errmsg *msg)
-{
-    if (n_names > 0 && n_bytes > 0) {
-        errmsg_set(msg,
-                   "%llu bytes and %zu metadata changes could not be saved: %s",
-                   (unsigned long long)n_bytes, n_names, err_text(rc));
-    } else if (n_names > 0) {
-        errmsg_set(msg, "%zu metadata changes could not be saved: %s", n_names,
-                   err_text(rc));
-    } else if (n_bytes > 0) {
-        errmsg_set(msg, "%llu bytes could not be saved: %s",
-                   (unsigned long long)n_bytes, err_text(rc));
-    } else {
-        errmsg_set(msg,
-                   "cannot confirm that the latest changes are durable: %s",
-                   err_text(rc));
-    }
-}
-
-int fs_sync(struct client *client)
-{
-    uint64_t unused;
-    int names_rc = leases_sync(client->leases, NULL);
-    int rc = file_store_sync(client->files, &unused);
-
-    return rc != 0 ? rc : names_rc;
-}
-
-uint64_t fs_n_losses(struct client *client)
-{
-    return session_n_lost(client->session) + file_store_n_losses(client->files);
-}
-
-int fs_syncfs(struct client *client, struct errmsg *msg)
-{
-    uint64_t error_seq = leases_error_seq(client->leases);
-    uint64_t n_bytes = 0;
-    int names_rc = leases_sync(client->leases, &error_seq);
-    size_t n_names = names_rc != 0 ? session_n_deferred(client->session) : 0;
-    int rc = file_store_sync(client->files, &n_bytes);
-
-    rc = rc != 0 ? rc : names_rc;
-    if (rc != 0) {
-        describe_unsaved(n_names, n_bytes, rc, msg);
-    }
-    return rc;
 }
 
 static int flush_at_end(struct client *client)

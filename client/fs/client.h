@@ -114,6 +114,13 @@ static inline bool client_has_leases(const struct client *client)
     return client->config.leases && !client->config.sync_data;
 }
 
+/* Start following the map, and create the components that query the watch.
+ * Errors: those of map_watch_new() */
+MUST_CHECK int client_watch_map(struct client *client);
+
+/* The worker_step of `drainer`; the context is the client. */
+int64_t client_drain(void *context);
+
 /* Set `session`. Errors: those of session_open() */
 MUST_CHECK int client_open_session(struct client *client, struct errmsg *msg);
 

@@ -26,6 +26,8 @@ client_sources += files(
   'fs_cache.c',
   'fs_cache_name.c',
   'fs_known.c',
+  'fs_sync.c',
+  'client_map.c',
   'client_session.c',
   'client_metrics.c',
   'client.c',
