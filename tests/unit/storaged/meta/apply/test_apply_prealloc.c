@@ -142,6 +142,27 @@ START_TEST(the_list_is_bounded_and_loses_no_range)
 }
 END_TEST
 
+/* The removal frees only the last extents, and leaves the rest to the reaper.
+ */
+START_TEST(a_late_commit_can_write_to_a_half_freed_file)
+{
+    const uint64_t n = 8200; /* more than one op frees */
+
+    open_file(FEATURE_LEVEL_NARROW);
+    allocate(0, n + 1, ALLOCATE_EXTEND);
+    for (uint64_t i = 0; i < n; i++) {
+        ck_assert_int_eq(meta_fixture_write(&f, ino, i, 1), 0);
+    }
+    f.held_open = false;
+    ck_assert_int_eq(meta_fixture_unlink(&f, ROOT, "file", false), 0);
+    ck_assert_uint_gt(meta_fixture_attr(&f, ino).allocated, 0);
+    ck_assert_uint_lt(meta_fixture_attr(&f, ino).allocated, n - 10);
+    ck_assert_int_eq(meta_fixture_write(&f, ino, n - 10, 10), 0);
+    ck_assert_uint_eq(meta_fixture_attr(&f, ino).unwritten, 0);
+    meta_fixture_check_and_close(&f);
+}
+END_TEST
+
 START_TEST(level_5_preallocates_nothing)
 {
     open_file(FEATURE_LEVEL_COHERENCE);
@@ -195,6 +216,7 @@ int main(void)
     tcase_add_test(all, the_space_is_that_of_data_and_preallocated_ranges);
     tcase_add_test(all, a_file_that_is_fully_written_keeps_no_ranges);
     tcase_add_loop_test(all, the_list_is_bounded_and_loses_no_range, 0, 2);
+    tcase_add_test(all, a_late_commit_can_write_to_a_half_freed_file);
     tcase_add_test(all, level_5_preallocates_nothing);
     tcase_add_loop_test(
         all, a_commit_keeps_only_a_ctime_that_was_shown_with_its_data, 0,
