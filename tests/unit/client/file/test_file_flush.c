@@ -403,6 +403,27 @@ START_TEST(who_gives_back_a_lock_leaves_errors_to_who_writes)
 }
 END_TEST
 
+/* An overwrite is flushed together with the promises before it. */
+START_TEST(an_unlock_reports_a_loss_in_a_flush_with_older_files)
+{
+    struct file *older = create_file(INO);
+    struct file *file = create_file(INO + 1);
+
+    ck_assert_int_eq(write_at(file, 0, 100), 0);
+    ck_assert_int_eq(file_fsync(file), 0);
+    ck_assert_int_eq(write_at(older, 0, 100), 0);
+    ck_assert_int_eq(file_close(older), 0);
+    ck_assert_int_eq(write_at(file, 0, 100), 0);
+    file_fake_unlink(fake, INO + 1);
+    ck_assert_int_eq(file_flush_keep_errors(file), -EIO);
+    ck_assert_uint_eq(shard_attr(INO).size, 100);
+    ck_assert_int_eq(file_flush_keep_errors(file), 0);
+    ck_assert_int_eq(file_fsync(file), -ENOENT);
+    file_put(older);
+    file_put(file);
+}
+END_TEST
+
 START_TEST(a_lost_session_keeps_its_bytes_from_replacing_newer_ones)
 {
     struct file *file = create_file(INO);
@@ -753,6 +774,7 @@ static void add_slow(Suite *suite)
     TCase *tcase = new_case(suite, "slow", setup_without_writeback);
 
     tcase_add_test(tcase, inline_and_stored_files_of_a_policy_share_a_commit);
+    tcase_add_test(tcase, an_unlock_reports_a_loss_in_a_flush_with_older_files);
     tcase_add_loop_test(tcase, a_flush_of_many_stripes_ends_with_the_timeout, 0,
                         2);
 }
