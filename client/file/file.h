@@ -158,6 +158,11 @@ bool file_store_is_behind(struct file_store *store,
  * any other commit error. */
 void file_store_session_lost(struct file_store *store);
 
+/* A deferred op of this mount removes the inode's last name. If its pending
+ * data arrives later than that op, it is not missed, and needs no conflict
+ * file. */
+void file_store_note_removal(struct file_store *store, uint64_t ino);
+
 /* The inode has been removed and is not open. Drop its pending data as soon as
  * no crash can leave the inode with a name. */
 void file_store_discard(struct file_store *store, uint64_t ino);

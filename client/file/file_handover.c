@@ -222,6 +222,7 @@ static void load_order_locked(struct file *file, const Gabion__SavedFile *saved)
     session_load_order(store->config.session, op_position, saved->follows);
     file_note_writer(file, 0);
     file->removed_at = saved->removed_at;
+    file->is_removed = saved->is_removed;
     LOCK_GUARD(&store->lock);
     file->order.dirty_number = saved->dirty_number;
     file->order.follows = saved->follows;

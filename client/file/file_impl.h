@@ -80,6 +80,7 @@ struct file {
     struct file_basis base;          /* see file_set_base_locked() */
     uint64_t checked_version CACHED; /* known not to overtake the late data */
     uint64_t removed_at; /* see file_store_discard(); or OP_POSITION_NONE */
+    bool is_removed;     /* see file_store_note_removal(); only while dirty */
     /* Start of a flush's LOG_WAIT_FULL; 0: none. */
     int64_t storing_since_ms TRANSIENT;
     _Atomic bool is_stream HINT; /* see file_expect_stream() */

@@ -91,6 +91,7 @@ static void save_members_locked(const struct file *file,
     saved->since = file->order.since;
     saved->active_since = file->order.active_since;
     saved->removed_at = file->removed_at;
+    saved->is_removed = file->is_removed;
     saved->dirty_number = file->order.dirty_number;
     saved->follows = file->order.follows;
     saved->op_position = file->order.op_position;

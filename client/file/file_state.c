@@ -107,6 +107,7 @@ static void set_clean_locked(struct file *file)
     file_order_release_locked(&file->order);
     free(file->origin);
     file->origin = NULL;
+    file->is_removed = false; /* the shard may have refused the removal */
     state_move_atomic(&file_machine, &file->state, FILE_CLEAN);
     file_unstick_locked(file);
     file_record_locked(file);
@@ -225,6 +226,20 @@ void file_drop_pending(struct file *file)
     pending_retire(&file->active);
     pending_clear(&file->active);
     set_clean_locked(file);
+}
+
+void file_store_note_removal(struct file_store *store, uint64_t ino)
+{
+    struct file *file = file_find(store, ino);
+
+    if (file != NULL) {
+        LOCK_GUARD(&file->lock);
+        if (file_is_dirty(file)) {
+            file->is_removed = true;
+            file_record_locked(file);
+        }
+    }
+    file_put(file);
 }
 
 void file_store_discard(struct file_store *store, uint64_t ino)
@@ -423,10 +438,10 @@ static int keep_conflict_locked(struct file *file)
 static bool has_missed_locked(const struct file *file,
                               const struct file_attr *attr)
 {
-    return attr->is_nameless && file->is_sent_late && is_wanted_locked(file);
+    return attr->is_nameless && file->is_sent_late && !file->is_removed &&
+           is_wanted_locked(file);
 }
 
-/* The new version must not be taken for the result of the remaining commit. */
 void file_committed(struct file *file,
                     const struct file_write *write,
                     const struct file_attr *attr)

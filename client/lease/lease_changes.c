@@ -219,7 +219,9 @@ static int find_ends_locked(const struct leases *leases,
 
 /* The victim keeps its pending data, because it survives if the shard rejects
  * the rename. */
-static int rename_locked(struct leases *leases, Gabion__Op op)
+static int rename_locked(struct leases *leases,
+                         Gabion__Op op,
+                         uint64_t *ret_file)
 {
     const Gabion__Rename *rename = op.rename;
     Gabion__Rename body = *rename;
@@ -265,6 +267,7 @@ static int rename_locked(struct leases *leases, Gabion__Op op)
     inode_edit(leases->config.inodes, ends.moved.ino,
                &(struct inode_edit){ .ctime_ns = now_ns,
                                      .moved_to = rename->new_parent });
+    *ret_file = S_ISREG(ends.victim.type) ? ends.victim.ino : 0;
     return 0;
 }
 
@@ -309,6 +312,17 @@ static int await_turn(struct leases *leases, const Gabion__Op *op)
     return session_order_await_turn(leases->config.session, shard);
 }
 
+/* A deferred op has taken the last name of the regular file. */
+static void note_nameless(struct leases *leases, uint64_t ino, bool may_discard)
+{
+    file_store_note_removal(leases->config.files, ino);
+    if (may_discard && !session_has_trash(leases->config.session) &&
+        !inode_info_of(leases->config.inodes, ino).has_file_lease &&
+        !inode_discard_on_forget(leases->config.inodes, ino)) {
+        file_store_discard(leases->config.files, ino);
+    }
+}
+
 int leases_apply(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
 {
     uint64_t file = 0; /* a regular file that has lost a name */
@@ -337,7 +351,7 @@ int leases_apply(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
     } else if (op.body_case == GABION__OP__BODY_UNLINK) {
         rc = remove_locked(leases, op, &file);
     } else if (op.body_case == GABION__OP__BODY_RENAME) {
-        rc = rename_locked(leases, op);
+        rc = rename_locked(leases, op, &file);
     } else if (op.body_case == GABION__OP__BODY_SET_ATTR) {
         rc = lease_set_attr(leases, op, ret_attr);
     } else if (op.body_case == GABION__OP__BODY_NOTE_CLOSES) {
@@ -349,11 +363,9 @@ int leases_apply(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
         rc = lease_change_xattr(leases, op);
     }
     (void)pthread_mutex_unlock(&leases->change_lock);
-    if (file != 0 && !session_has_trash(leases->config.session) &&
-        !inode_info_of(leases->config.inodes, file).has_file_lease &&
-        lease_own_attr(leases, file, &attr) == 0 && attr.nlink == 0 &&
-        !inode_discard_on_forget(leases->config.inodes, file)) {
-        file_store_discard(leases->config.files, file);
+    if (file != 0 && lease_own_attr(leases, file, &attr) == 0 &&
+        attr.nlink == 0) {
+        note_nameless(leases, file, op.body_case == GABION__OP__BODY_UNLINK);
     }
     return rc;
 }

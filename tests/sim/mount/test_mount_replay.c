@@ -389,6 +389,33 @@ START_TEST(a_commit_in_doubt_to_a_removed_file_is_kept)
 }
 END_TEST
 
+/* The removal keeps the sequence number of its lost message, so the next commit
+ * of the file follows it. By then the data is late. */
+START_TEST(a_file_that_the_mount_has_removed_leaves_no_conflict_file)
+{
+    bool is_replaced = _i % 2 == 0;
+    size_t size = _i / 2 % 2 == 0 ? SMALL : LARGE;
+
+    pair_begin((uint64_t)_i, 1);
+    put_and_hold("tmp", 'n');
+    OK(pair_put(writer, "stripe", 's', LARGE)); /* W1 */
+    become_idle();
+    OK(pair_put(writer, "f", 'o', size));
+    OK(fs_open(CALLER(writer), ino_of(writer, "f"), O_RDONLY, &held[n_held++]));
+    OK(is_replaced ? mount_sim_rename(writer, "tmp", "f")
+                   : mount_sim_remove(writer, "f", false));
+    calls_sim_set_fault(pair_client(writer)->meta, CALLS_SIM_LOSE_COMMITS);
+    ck_assert_int_eq(pair_sync(), -ETIMEDOUT);
+    if (_i >= 4) {
+        expire_session();
+    }
+    OK(resume());
+    ck_assert(!pair_has_conflict("f", 'o', size));
+    ck_assert(pair_has(is_replaced ? "f" : "tmp", 'n', SMALL));
+    end();
+}
+END_TEST
+
 START_TEST(a_commit_that_the_shard_has_forgotten_is_kept)
 {
     pair_begin((uint64_t)_i, 1);
@@ -596,6 +623,8 @@ int main(void)
     Suite *suite = suite_create("mount_replay");
     TCase *tcase = tcase_create("replay");
 
+    tcase_add_loop_test(
+        tcase, a_file_that_the_mount_has_removed_leaves_no_conflict_file, 0, 8);
     tcase_add_loop_test(tcase, what_another_mount_has_removed_does_not_return,
                         0, 4);
     tcase_add_loop_test(tcase, a_conflict_reverts_nothing_else, 0,
