@@ -14,6 +14,10 @@
 /* How long a node that has failed is skipped as a leader. */
 #define SKIP_MS 1000
 
+/* The same once a call has timed out. Later calls fail only when they have
+ * tried those nodes themselves (shard_routes_is_hopeless()). */
+#define TIMED_OUT_SKIP_MS 100
+
 /* A node that has replicas. */
 struct node {
     uint32_t id;
@@ -228,10 +232,15 @@ uint64_t shard_routes_slots_version(struct shard_routes *routes)
 
 /* ------------------------------------------------------------------ leaders */
 
-/* Whether the node has failed recently and not replied since. */
-static bool has_just_failed(const struct node *node, int64_t now_ms)
+/* Whether the replica has failed recently and not replied since. */
+static bool has_just_failed(const struct route *route,
+                            size_t index,
+                            int64_t now_ms)
 {
-    return node->is_failing && now_ms - node->failed_ms < SKIP_MS;
+    const struct node *node = route->replicas[index];
+    int64_t skip_ms = route->has_timed_out ? TIMED_OUT_SKIP_MS : SKIP_MS;
+
+    return node->is_failing && now_ms - node->failed_ms < skip_ms;
 }
 
 /* Index of the replica on that node; n_replicas if there is none. */
@@ -257,8 +266,7 @@ static size_t next_replica(const struct route *route,
 
     for (size_t i = 0; i < route->n_replicas; i++) {
         shard.replicas[shard.n_replicas++] = route->replicas[i]->id;
-        search.failed |= (uint32_t)has_just_failed(route->replicas[i], now_ms)
-                         << i;
+        search.failed |= (uint32_t)has_just_failed(route, i, now_ms) << i;
     }
     (void)leader_search_advance(
         &search, &shard,
@@ -280,8 +288,8 @@ static void skip_failed(struct route *route, int64_t now_ms)
 {
     size_t next = next_replica(route, 0, now_ms);
 
-    if (has_just_failed(route->replicas[route->leader], now_ms) &&
-        !has_just_failed(route->replicas[next], now_ms)) {
+    if (has_just_failed(route, route->leader, now_ms) &&
+        !has_just_failed(route, next, now_ms)) {
         set_leader(route, next, REASON_GUESS);
     }
 }
@@ -351,7 +359,7 @@ bool shard_routes_not_leader(struct shard_routes *routes,
     size_t next = next_replica(route, leader, now_ms);
     bool is_hinted = route->replicas[next]->id == leader &&
                      leader != target->node &&
-                     !has_just_failed(route->replicas[next], now_ms);
+                     !has_just_failed(route, next, now_ms);
 
     if (route->replicas[route->leader]->id == target->node) {
         set_leader(route, next, is_hinted ? REASON_HINT : REASON_GUESS);

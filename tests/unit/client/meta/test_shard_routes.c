@@ -271,6 +271,23 @@ START_TEST(a_shard_is_hopeless_after_a_timeout_without_a_quorum)
 }
 END_TEST
 
+/* A call cannot fail before it has tried them, so it would wait for that. */
+START_TEST(after_a_timeout_failed_replicas_are_soon_tried_again)
+{
+    const struct timespec pause = { 0, 150000000 };
+    struct shard_target target;
+
+    fail_next();
+    fail_next();
+    ck_assert(shard_routes_timed_out(routes, 0, 0));
+    target = pick(0);
+    ck_assert_uint_eq(target.node, 3);
+    (void)nanosleep(&pause, NULL);
+    (void)shard_routes_not_leader(routes, &target, 0);
+    ck_assert_uint_eq(pick(0).node, 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shard_routes");
@@ -280,6 +297,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, slots_have_their_shards);
     tcase_add_test(tcase, a_shard_is_hopeless_after_a_timeout_without_a_quorum);
+    tcase_add_test(tcase, after_a_timeout_failed_replicas_are_soon_tried_again);
     tcase_add_test(tcase, the_preferred_leader_is_asked_until_it_refuses);
     tcase_add_test(tcase, without_a_hint_replicas_take_turns);
     tcase_add_test(tcase, a_late_refusal_does_not_undo_what_others_have_learnt);
