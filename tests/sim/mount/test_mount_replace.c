@@ -228,7 +228,8 @@ START_TEST(a_rename_waits_for_a_commit_that_has_timed_out)
 }
 END_TEST
 
-/* The first file's removal makes the pack garbage before the second commit. */
+/* The removed file stays an orphan until a later message. Otherwise the pack
+ * would be garbage at the second commit, which the shard would then refuse. */
 START_TEST(a_removal_takes_no_other_file_of_its_pack)
 {
     begin(LARGE);
@@ -246,7 +247,9 @@ START_TEST(a_removal_takes_no_other_file_of_its_pack)
         ck_assert_int_eq(mount_sim_write(writer, name, true, false, NULL, 0),
                          0);
     }
+    n_messages = 0;
     ck_assert_int_eq(sync_writer(), 0);
+    ck_assert_uint_eq(n_messages, 1);
     check(other, "/d/g", '2');
     end();
 }
