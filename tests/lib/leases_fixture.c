@@ -38,6 +38,7 @@ int __wrap_file_store_hand_over(struct file_store *store, uint64_t flushed);
 int __wrap_file_store_refusal(struct file_store *store);
 void __wrap_file_store_disowned(struct file_store *store, uint64_t ino);
 void __wrap_file_store_discard(struct file_store *store, uint64_t ino);
+void __wrap_file_store_note_removal(struct file_store *store, uint64_t ino);
 int __wrap_meta_client_read_dir(struct meta_client *client,
                                 const Gabion__ReadDirRequest *query,
                                 Gabion__ReadDirReply **ret_reply);
@@ -100,6 +101,12 @@ void __wrap_file_store_disowned(struct file_store *store, uint64_t ino)
 }
 
 void __wrap_file_store_discard(struct file_store *store, uint64_t ino)
+{
+    (void)store;
+    (void)ino;
+}
+
+void __wrap_file_store_note_removal(struct file_store *store, uint64_t ino)
 {
     (void)store;
     (void)ino;

@@ -398,6 +398,7 @@ wrapped = {
   'leader_balance': ['fstatvfs64', 'shard_is_lagging'],
   'leases': ['file_store_commit', 'file_store_commit_before',
     'file_store_commit_closed', 'file_store_discard', 'file_store_has_closed',
+    'file_store_note_removal',
              'file_store_disowned', 'file_store_hand_over', 'file_store_has_buffered', 'file_store_refusal',
              'meta_client_read_dir'],
   'mount_sim': thread_sim + [
