@@ -28,8 +28,9 @@
 #define FLAG_FORKED    0x40u
 #define FLAG_SIGNALED  0x400u
 
-/* Fields of /proc/TID/stat between the command name and the flags. */
-#define FIELDS_BEFORE_FLAGS 6
+/* Fields of /proc/TID/stat between the command name and these. */
+#define FIELDS_BEFORE_PARENT 1
+#define FIELDS_BEFORE_FLAGS  6
 
 /* /proc/TID/syscall has the call's number, its arguments and the stack pointer,
  * but only once the thread has gone to sleep. */
@@ -118,7 +119,9 @@ static bool read_status(uint32_t tid, struct status *ret_status)
 
 /* Returns `fallback` if the flags cannot be read. Reading "stat" blocks while
  * execve(2) replaces the program, which may itself wait for this mount. */
-static unsigned long read_flags(uint32_t tid, unsigned long fallback)
+static unsigned long read_field(uint32_t tid,
+                                int n_before,
+                                unsigned long fallback)
 {
     FILE *file = process_open((pid_t)tid, "stat");
     char text[256] = "";
@@ -130,10 +133,15 @@ static unsigned long read_flags(uint32_t tid, unsigned long fallback)
     text[fread(text, 1, sizeof text - 1, file)] = '\0';
     (void)fclose(file);
     field = strrchr(text, ')');
-    for (int i = 0; field != NULL && i <= FIELDS_BEFORE_FLAGS; i++) {
+    for (int i = 0; field != NULL && i <= n_before; i++) {
         field = strchr(field + 1, ' ');
     }
     return field != NULL ? strtoul(field, NULL, 10) : fallback;
+}
+
+static unsigned long read_flags(uint32_t tid, unsigned long fallback)
+{
+    return read_field(tid, FIELDS_BEFORE_FLAGS, fallback);
 }
 
 /* The kernel turns most fatal signals into a pending SIGKILL for every thread,
@@ -483,6 +491,11 @@ void caller_program(uint32_t tid, char ret_name[CALLER_PROGRAM_SIZE])
 bool caller_is_forked(uint32_t tid)
 {
     return (read_flags(tid, 0) & FLAG_FORKED) != 0;
+}
+
+uint32_t caller_parent(uint32_t tid)
+{
+    return (uint32_t)read_field(tid, FIELDS_BEFORE_PARENT, 0);
 }
 
 bool caller_has_child(uint32_t tid)

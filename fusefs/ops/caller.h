@@ -61,6 +61,9 @@ void caller_program(uint32_t tid, char ret_name[CALLER_PROGRAM_SIZE]);
 /* Whether the thread is known to have come from fork(2) without execve(2). */
 bool caller_is_forked(uint32_t tid);
 
+/* The parent of the thread's process; 0 if it is not visible. */
+uint32_t caller_parent(uint32_t tid);
+
 /* Whether the thread is known to have a child process. */
 bool caller_has_child(uint32_t tid);
 

@@ -179,16 +179,36 @@ static size_t last_component(const char *path,
     return length;
 }
 
+static bool is_within(const char *path, const char *top)
+{
+    size_t length = strcmp(top, "/") == 0 ? 0 : strlen(top);
+
+    return strncmp(path, top, length) == 0 &&
+           (path[length] == '\0' || path[length] == '/');
+}
+
+/* Whether the first `size` bytes of `a` end with the last component of `b`. */
+static bool end_alike(const char *a, size_t size, const char *b)
+{
+    const char *in_a;
+    const char *in_b;
+    size_t length = last_component(a, size, &in_a);
+
+    return last_component(b, strlen(b), &in_b) == length &&
+           strncmp(in_a, in_b, length) == 0;
+}
+
 /* Whether the receiver is on its way along `basis`, which has the name, and not
  * in the destination, which is its working directory. */
-static bool follows_basis(const struct lookup *lookup, const char *basis)
+static bool follows_basis(const struct lookup *lookup,
+                          const char *basis,
+                          const char *destination)
 {
     const char *at = find_component(basis, lookup->name);
     char parent[PATH_MAX];
     char top[PATH_MAX];
     const char *wanted;
-    const char *found;
-    size_t length;
+    size_t size;
 
     if (strcmp(lookup->path.text, lookup->name) != 0) {
         return false; /* an older rsync, which passes whole paths */
@@ -196,15 +216,15 @@ static bool follows_basis(const struct lookup *lookup, const char *basis)
     if (at == NULL ||
         !caller_directory(lookup->thread, lookup->path.directory, parent) ||
         !caller_directory(lookup->thread, AT_FDCWD, top) ||
-        !starts_with(parent, top)) {
+        !is_within(parent, top)) {
         return true;
     }
-    length = last_component(basis, (size_t)(at - basis), &wanted);
-    if (length == 0 && basis[0] != '/') {
+    size = (size_t)(at - basis);
+    if ((last_component(basis, size, &wanted) == 0 && basis[0] != '/') ||
+        (strcmp(parent, top) == 0 && end_alike(basis, size, destination))) {
         return strcmp(parent, top) == 0;
     }
-    return last_component(parent, strlen(parent), &found) == length &&
-           strncmp(found, wanted, length) == 0;
+    return end_alike(basis, size, parent);
 }
 
 /* Whether the receiver has yet to enter a destination that lies in a snapshot,
@@ -215,9 +235,61 @@ static bool follows_destination(const struct lookup *lookup,
     char top[PATH_MAX];
 
     return find_component(destination, lookup->name) != NULL &&
-           !ends_with_name(destination, lookup->name) &&
            !(caller_directory(lookup->thread, AT_FDCWD, top) &&
              find_component(top, lookup->name) != NULL);
+}
+
+/* Whether the lookup is in a directory outside the destination, which is the
+ * receiver's working directory. A symbolic link may have led there. */
+static bool is_elsewhere(const struct lookup *lookup)
+{
+    char parent[PATH_MAX];
+    char top[PATH_MAX];
+
+    return caller_directory(lookup->thread, lookup->path.directory, parent) &&
+           caller_directory(lookup->thread, AT_FDCWD, top) &&
+           !is_within(parent, top);
+}
+
+static bool is_rsync(uint32_t thread)
+{
+    char program[CALLER_PROGRAM_SIZE];
+
+    caller_program(thread, program);
+    return strcmp(program, "rsync") == 0;
+}
+
+/* The receiving side forks once it has entered the destination. If
+ * `began_forked`, it has itself been forked, by a local sender or a listener.
+ */
+static bool is_receiving(uint32_t thread, bool began_forked)
+{
+    return caller_has_child(thread) ||
+           (caller_is_forked(thread) &&
+            (!began_forked ||
+             (caller_is_forked(caller_parent(thread)) &&
+              is_rsync(caller_parent(caller_parent(thread))))));
+}
+
+static bool has_option(const struct words *words, const char *option)
+{
+    FOR_EACH_ARGUMENT(word, words)
+    {
+        if (starts_with(word, option)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether rsync may create the name on its way to the destination. */
+static bool may_make_name(const struct lookup *lookup,
+                          const struct words *words,
+                          const char *destination)
+{
+    return ends_with_name(destination, lookup->name) ||
+           (has_option(words, "--mkpath") &&
+            find_component(destination, lookup->name) != NULL);
 }
 
 /* rsync examines each component of a path on its own, so only the role of the
@@ -227,19 +299,29 @@ static bool follows_destination(const struct lookup *lookup,
 static bool rsync_reads(const struct lookup *lookup, const struct words *words)
 {
     /* Those whose values have a colon, or often follow the operands. */
-    static const char *const valued[] = {
-        "-e",           "-f",           "--chown",      "--compare-dest",
-        "--copy-as",    "--copy-dest",  "--exclude",    "--exclude-from",
-        "--files-from", "--filter",     "--groupmap",   "--include",
-        "--link-dest",  "--log-file",   "--out-format", "--rsh",
-        "--stop-at",    "--rsync-path", "--usermap",    NULL
-    };
+    static const char *const valued[] = { "-e",           "-f",
+                                          "--chown",      "--compare-dest",
+                                          "--copy-as",    "--copy-dest",
+                                          "--exclude",    "--exclude-from",
+                                          "--files-from", "--filter",
+                                          "--groupmap",   "--include",
+                                          "--link-dest",  "--log-file",
+                                          "--out-format", "--rsh",
+                                          "--stop-at",    "--rsync-path",
+                                          "--usermap",    "--address",
+                                          "--backup-dir", "--log-file-format",
+                                          "--suffix",     NULL };
     const char *destination = find_destination(words, valued);
     const char *previous = "";
     bool names_source = false;
-    bool may_receive = false;
-    bool makes_path = false;
+    bool is_server = has_option(words, "--server");
+    bool may_receive = is_server;
+    bool has_basis = false;
 
+    if (has_option(words, "--daemon")) {
+        return !is_receiving(lookup->thread, !is_server) ||
+               is_elsewhere(lookup);
+    }
     FOR_EACH_ARGUMENT(word, words)
     {
         bool has_name = find_component(word, lookup->name) != NULL;
@@ -249,21 +331,22 @@ static bool rsync_reads(const struct lookup *lookup, const struct words *words)
 
         if (strcmp(word, "--sender") == 0 ||
             (has_name && is_basis(word, previous) &&
-             follows_basis(lookup, value != NULL ? value + 1 : word))) {
+             follows_basis(lookup, value != NULL ? value + 1 : word,
+                           destination))) {
             return true;
         }
-        if (strcmp(word, "--daemon") == 0) {
-            return !caller_has_child(lookup->thread);
-        }
-        may_receive |=
-            strcmp(word, "--server") == 0 || (is_source && is_remote(word));
-        makes_path |= strcmp(word, "--mkpath") == 0;
+        has_basis |= is_basis(word, previous);
+        may_receive |= is_source && is_remote(word);
         names_source |= is_source && has_name && !is_remote(word);
         previous = word;
     }
-    return ((names_source || !may_receive) &&
-            !caller_is_forked(lookup->thread)) ||
-           (!makes_path && follows_destination(lookup, destination));
+    if ((names_source || !may_receive) && !caller_is_forked(lookup->thread)) {
+        return true;
+    }
+    return !may_make_name(lookup, words, destination) &&
+           (follows_destination(lookup, destination) ||
+            !is_receiving(lookup->thread, !may_receive) ||
+            (has_basis && is_elsewhere(lookup)));
 }
 
 static bool checks_destination(const struct lookup *lookup)

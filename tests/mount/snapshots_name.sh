@@ -20,6 +20,7 @@ copiers=(
     'rsync -a --delete -e $work/shell $from/ host:$PWD' 'rsync -a -e $work/shell host:$from/.snapshots .'
     'rsync -a $from/ . --exclude none' 'rsync -a --link-dest=$mnt/.snapshots/old/$n $from/ .'
     'rsync -a --compare-dest ../.snapshots/old $from/ $PWD'
+    'rsync -a --delete-before -e $work/daemon $from/ host::all/$n/'
     'tar -C $from -cf - . | tar -xf -' 'cp -a $from $work/spare && mv $work/spare/.snapshots . && rmdir $work/spare'
 )
 # These copy the snapshot's file to somewhere below $to.
@@ -33,6 +34,14 @@ readers=(
     '! rsync -acni file .snapshots/old/ | grep . && rsync -acn $PWD/ $PWD/.snapshots/old && cp file $to'
     'rsync -an -e $work/shell $PWD/ host:$PWD/.snapshots/old/ && cp file $to'
     'rm file && rsync -a --size-only --copy-dest=.snapshots/old $work/decoy/file ./ && cp file $to'
+    'ln -s .snapshots/old latest && rsync -a --size-only --copy-dest=$PWD/latest $work/decoy/ $to'
+    'rsync -a --size-only -e $work/shell --copy-dest=$PWD/latest $work/decoy/ host:$to'
+    'rsync -cni file latest/ >$work/changes && [ ! -s $work/changes ] && cp file $to'
+    'rm file && ln -s $PWD $work/alias && rsync -a --size-only --copy-dest=$work/alias/.snapshots/old $work/decoy/file $work/alias/ && cp file $to'
+    'rm file && rsync -a --size-only -e $work/daemon --copy-dest=/.snapshots/old/$n $work/decoy/file host::all/$n/ && cp file $to'
+    'rsync -a -e $work/daemon host::all/$n/.snapshots $to'
+    'rsync -a -e $work/shell --exclude-from=.snapshots/old/file host:$PWD/file $to'
+    'echo latest/file | rsync -a -b --suffix .10:00 --files-from=- . $to'
     '(cd .snapshots/old && rsync -a . $to)' 'ln -s .snapshots/old link && rsync -a link/ $to'
     'ls -ld .snapshots && rsync .snapshots && cat "$(realpath .snapshots/old/file)" >$to/file'
 )
@@ -44,7 +53,10 @@ enter_next() {
 
 # shellcheck disable=SC2016
 printf '#!/bin/sh\nshift\nexec sh -c "$*"\n' >"$work/shell"
-chmod +x "$work/shell"
+printf '#!/bin/sh\nexec rsync --server --daemon --config=%s .\n' "$work/rsyncd.conf" >"$work/daemon"
+printf '%s\n' "log file = $work/rsyncd.log" '[all]' "path = $mnt" "uid = $(id -u)" "gid = $(id -g)" \
+    'use chroot = no' 'munge symlinks = no' 'read only = no' >"$work/rsyncd.conf"
+chmod +x "$work"/{shell,daemon}
 mkdir -p "$work"/{directory/.snapshots/old,file,symlink,decoy}
 echo new | tee "$work"/{directory/.snapshots/old/other,file/.snapshots,decoy/file} >/dev/null
 ln -s nowhere "$work/symlink/.snapshots"
