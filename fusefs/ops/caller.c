@@ -498,18 +498,20 @@ uint32_t caller_parent(uint32_t tid)
     return (uint32_t)read_field(tid, FIELDS_BEFORE_PARENT, 0);
 }
 
-bool caller_has_child(uint32_t tid)
+bool caller_has_forked_child(uint32_t tid)
 {
     char name[32];
     FILE *file;
-    bool has;
+    bool has = false;
 
     (void)snprintf(name, sizeof name, "task/%u/children", tid);
     file = process_open((pid_t)tid, name);
     if (file == NULL) {
         return false;
     }
-    has = fgetc(file) != EOF;
+    while (!has && fscanf(file, "%20s", name) == 1) {
+        has = caller_is_forked((uint32_t)strtoul(name, NULL, 10));
+    }
     (void)fclose(file);
     return has;
 }

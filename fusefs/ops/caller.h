@@ -64,8 +64,8 @@ bool caller_is_forked(uint32_t tid);
 /* The parent of the thread's process; 0 if it is not visible. */
 uint32_t caller_parent(uint32_t tid);
 
-/* Whether the thread is known to have a child process. */
-bool caller_has_child(uint32_t tid);
+/* Whether the thread is known to have a child for which that holds. */
+bool caller_has_forked_child(uint32_t tid);
 
 /* Whether the thread is visible and belongs to umount(8). */
 bool caller_is_umount(uint32_t tid);

@@ -264,7 +264,7 @@ static bool is_rsync(uint32_t thread)
  */
 static bool is_receiving(uint32_t thread, bool began_forked)
 {
-    return caller_has_child(thread) ||
+    return caller_has_forked_child(thread) ||
            (caller_is_forked(thread) &&
             (!began_forked ||
              (caller_is_forked(caller_parent(thread)) &&

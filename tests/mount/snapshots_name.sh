@@ -39,7 +39,7 @@ readers=(
     'rsync -cni file latest/ >$work/changes && [ ! -s $work/changes ] && cp file $to'
     'rm file && ln -s $PWD $work/alias && rsync -a --size-only --copy-dest=$work/alias/.snapshots/old $work/decoy/file $work/alias/ && cp file $to'
     'rm file && rsync -a --size-only -e $work/daemon --copy-dest=/.snapshots/old/$n $work/decoy/file host::all/$n/ && cp file $to'
-    'rsync -a -e $work/daemon host::all/$n/.snapshots $to'
+    'rsync -a -e $work/daemon host::all/$n/.snapshots $to' 'rsync -cn -e $work/shell host:$PWD/file latest/ && cp file $to'
     'rsync -a -e $work/shell --exclude-from=.snapshots/old/file host:$PWD/file $to'
     'echo latest/file | rsync -a -b --suffix .10:00 --files-from=- . $to'
     '(cd .snapshots/old && rsync -a . $to)' 'ln -s .snapshots/old link && rsync -a link/ $to'
