@@ -16,6 +16,7 @@
 
 #include "common/fd_io.h"
 #include "common/log.h"
+#include "fusefs/mountpoint.h"
 #include "fusefs/syslog_forwarder.h"
 
 #define REPORT_MAX 1024u
@@ -108,7 +109,9 @@ int daemon_start(struct daemon *daemon,
         wait_for_report(fds[0], pid);
     }
     close_inherited(fds[1], device_fd);
-    (void)setsid();
+    if (!mountpoint_is_automounter()) { /* or it would wait for itself */
+        (void)setsid();
+    }
     daemon->report_fd = fds[1];
     return 0;
 }

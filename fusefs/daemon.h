@@ -26,9 +26,10 @@ struct daemon {
 
 /* Fork, unless `foreground`. The parent waits in this function for the child's
  * report, prints any error, and exits. Only the child returns; it has its own
- * session but still shares the parent's stderr. SIGINT, SIGTERM and SIGHUP must
- * be blocked; the waiting parent forwards them as SIGTERM. The child keeps
- * `device_fd`, unless it is -1. Errors: described in `msg` */
+ * session, unless an automounter has started it, but still shares the parent's
+ * stderr. SIGINT, SIGTERM and SIGHUP must be blocked; the waiting parent
+ * forwards them as SIGTERM. The child keeps `device_fd`, unless it is -1.
+ * Errors: described in `msg` */
 MUST_CHECK int daemon_start(struct daemon *daemon,
                             bool foreground,
                             int device_fd,

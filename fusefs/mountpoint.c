@@ -60,6 +60,26 @@ int mountpoint_find(const char *path, struct mountpoint_line *ret_line)
     return rc;
 }
 
+bool mountpoint_is_automounter(void)
+{
+    FILE *file = fopen("/proc/self/mountinfo", "re");
+    struct mountpoint_line parsed;
+    char *line = NULL;
+    size_t capacity = 0;
+    bool is_found = false;
+
+    if (file == NULL) {
+        return false;
+    }
+    while (!is_found && getline(&line, &capacity, file) > 0) {
+        is_found = mountpoint_parse_line(line, &parsed) == 0 &&
+                   parsed.autofs_group != 0 && parsed.autofs_group == getpgrp();
+    }
+    free(line);
+    (void)fclose(file);
+    return is_found;
+}
+
 static bool is_same_mount(const struct mountpoint_line *a,
                           const struct mountpoint_line *b)
 {

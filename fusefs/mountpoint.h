@@ -51,6 +51,10 @@ bool mountpoint_is_dead(const char *path);
 MUST_CHECK int mountpoint_find(const char *path,
                                struct mountpoint_line *ret_line);
 
+/* Whether this process is in the process group of an automounter. Any other
+ * process that accesses its mount points waits until they are mounted. */
+bool mountpoint_is_automounter(void);
+
 /* Check that unmounting `mount->path` would remove this mount and nothing else.
  * Updates the path if the mount has been moved. The kernel reuses ids and
  * device numbers, so the result holds only if the filesystem still exists

@@ -56,6 +56,16 @@ static void complete_source(struct mountpoint_line *line)
     }
 }
 
+/* The filesystem's options are the last field of `rest`. */
+static pid_t parse_autofs_group(const char *type, const char *rest)
+{
+    const char *option = strstr(strrchr(rest, ' '), ",pgrp=");
+
+    return option != NULL && strcmp(type, "autofs") == 0
+               ? (pid_t)strtol(option + strlen(",pgrp="), NULL, 10)
+               : 0;
+}
+
 int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
 {
     const char *type = strstr(line, " - ");
@@ -72,6 +82,7 @@ int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
     }
     ret_line->id = (unsigned)strtoul(line, &rest, 10);
     ret_line->parent_id = (unsigned)strtoul(rest, NULL, 10);
+    ret_line->autofs_group = parse_autofs_group(ret_line->type, type);
     unescape(ret_line->root);
     unescape(ret_line->path);
     unescape(ret_line->source);

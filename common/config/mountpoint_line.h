@@ -2,6 +2,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "common/err.h"
 
@@ -11,10 +12,11 @@ struct mountpoint_line {
     unsigned parent_id; /* of the mount that it is attached to */
     unsigned device_major;
     unsigned device_minor;
-    char path[4096];   /* where it is mounted, unescaped */
-    char root[4096];   /* the directory of the filesystem that it shows */
-    char source[4096]; /* of a Gabion mount: HOSTS:/[SUBDIR] */
-    char type[64];     /* "fuse.gabion" */
+    char path[4096];    /* where it is mounted, unescaped */
+    char root[4096];    /* the directory of the filesystem that it shows */
+    char source[4096];  /* of a Gabion mount: HOSTS:/[SUBDIR] */
+    char type[64];      /* "fuse.gabion" */
+    pid_t autofs_group; /* of autofs: the process group that it lets pass */
 };
 
 /* Parse one mountinfo line. Pure function. Errors: -EINVAL malformed line */

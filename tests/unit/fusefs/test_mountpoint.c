@@ -96,6 +96,23 @@ static const struct {
     { "36 25 x:31 / /mnt rw - a b c", NULL, NULL, 0, 0 },
 };
 
+START_TEST(only_autofs_has_a_process_group)
+{
+    struct mountpoint_line line;
+
+    ck_assert_int_eq(
+        mountpoint_parse_line("30 1 0:25 / /mnt rw - autofs systemd-1 "
+                              "rw,fd=40,pgrp=17,timeout=0,direct\n",
+                              &line),
+        0);
+    ck_assert_int_eq(line.autofs_group, 17);
+    ck_assert_int_eq(mountpoint_parse_line(
+                         "30 1 0:25 / /mnt rw - tmpfs a rw,pgrp=17\n", &line),
+                     0);
+    ck_assert_int_eq(line.autofs_group, 0);
+}
+END_TEST
+
 START_TEST(mountinfo_line_is_parsed_or_refused)
 {
     struct mountpoint_line line;
@@ -122,6 +139,7 @@ int main(void)
     tcase_add_test(tcase, missing_directory_is_named);
     tcase_add_test(tcase, file_is_no_mountpoint);
     tcase_add_test(tcase, entries_are_only_hidden_on_request);
+    tcase_add_test(tcase, only_autofs_has_a_process_group);
     tcase_add_loop_test(tcase, mountinfo_line_is_parsed_or_refused, 0,
                         (int)(sizeof lines / sizeof *lines));
     suite_add_tcase(suite, tcase);
