@@ -144,8 +144,7 @@ static int find_mountpoint(const struct options *options,
         rc = -EINVAL;
     }
     if (rc == 0 && !origin->is_by_descriptor) {
-        rc = mountpoint_check(options->mountpoint, options->nonempty, &path,
-                              msg);
+        rc = mountpoint_check(options->mountpoint, &path, msg);
     }
     origin->mountpoint = arena_strdup(
         &succession->arena, path != NULL ? path : options->mountpoint);

@@ -423,11 +423,18 @@ int mount_open_channel(struct mount *mount)
 
 static int mount_on_directory(struct mount *mount)
 {
+    bool hides_files =
+        !mount->options->nonempty && mountpoint_has_entries(mount->mountpoint);
     int rc = mount->options->stable_device ? replace_on_stable_device(mount)
                                            : replace_mount(mount);
 
     if (rc != 0) {
         return rc;
+    }
+    if (hides_files) {
+        log_warn("the mount point is not empty, and its local files are hidden "
+                 "until the unmount mountpoint=%s",
+                 mount->mountpoint);
     }
     mount->succession->fds[SUCCESSION_DEVICE] =
         fuse_session_fd(mount->ops.session);
@@ -600,12 +607,11 @@ static bool may_retry(const struct mount *mount, int64_t start_ms)
                : clock_mono_ms() - start_ms < mount->options->retry_ms;
 }
 
-/* Another mount command may have succeeded while this one was waiting. Files
- * that have appeared in the directory are no reason to fail. */
+/* Another mount command may have succeeded while this one was waiting. */
 static int recheck_mountpoint(const struct mount *mount, struct errmsg *msg)
 {
     char *path = NULL;
-    int rc = mountpoint_check(mount->mountpoint, true, &path, msg);
+    int rc = mountpoint_check(mount->mountpoint, &path, msg);
 
     free(path);
     return rc;

@@ -203,25 +203,22 @@ static char *resolve(const char *path)
     return realpath(trimmed, NULL);
 }
 
-/* Errors: -ENOTEMPTY, those of opendir(3) */
-static int check_empty(const char *path)
+bool mountpoint_has_entries(const char *path)
 {
-    DIR *dir = opendir(path);
+    DIR *dir = is_mounted(path) ? NULL : opendir(path);
     const struct dirent *entry;
-    int rc = 0;
+    bool has = false;
 
     if (dir == NULL) {
-        return -errno;
+        return false;
     }
-    /* One thread only at this time. */
-    while (rc == 0 && (entry = readdir(dir)) != NULL) { /* NOLINT */
-        if (strcmp(entry->d_name, ".") != 0 &&
-            strcmp(entry->d_name, "..") != 0) {
-            rc = -ENOTEMPTY;
-        }
+    /* No other thread has the stream. */
+    while (!has && (entry = readdir(dir)) != NULL) { /* NOLINT */
+        has =
+            strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
     }
     (void)closedir(dir);
-    return rc;
+    return has;
 }
 
 static int check_device(struct errmsg *msg)
@@ -238,7 +235,6 @@ static int check_device(struct errmsg *msg)
 
 static int check_directory(const char *given,
                            const char *path,
-                           bool nonempty,
                            struct errmsg *msg)
 {
     struct stat stat;
@@ -262,22 +258,10 @@ static int check_directory(const char *given,
         errmsg_set(msg, "mountpoint %s is not a directory", given);
         return -ENOTDIR;
     }
-    rc = nonempty ? 0 : check_empty(path);
-    if (rc == -ENOTEMPTY) {
-        errmsg_set(msg,
-                   "mountpoint %s is not empty; use -o nonempty to mount over "
-                   "its contents",
-                   given);
-    } else if (rc != 0) {
-        errmsg_set(msg, "mountpoint %s: %s", given, err_text(rc));
-    }
-    return rc;
+    return 0;
 }
 
-int mountpoint_check(const char *path,
-                     bool nonempty,
-                     char **ret_path,
-                     struct errmsg *msg)
+int mountpoint_check(const char *path, char **ret_path, struct errmsg *msg)
 {
     char *real = resolve(path);
     int rc;
@@ -294,7 +278,7 @@ int mountpoint_check(const char *path,
         errmsg_set(msg, "mountpoint %s: %s", path, err_text(rc));
         return rc;
     }
-    rc = check_directory(path, real, nonempty, msg);
+    rc = check_directory(path, real, msg);
     if (rc == 0) {
         rc = check_device(msg);
     }

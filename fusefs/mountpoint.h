@@ -16,13 +16,14 @@
  * Errors, with the reason in `msg`:
  *         -ENOENT, -ENOTDIR, -EACCES ...  from resolving the path
  *         -EBUSY      a Gabion filesystem is already mounted there
- *         -ENOTEMPTY  the directory has entries, and `nonempty` is false
  *         -ENODEV     /dev/fuse does not exist
  *         -ENOMEM */
 MUST_CHECK int mountpoint_check(const char *path,
-                                bool nonempty,
                                 char **ret_path,
                                 struct errmsg *msg);
+
+/* Whether a mount at the absolute `path` would hide files. */
+bool mountpoint_has_entries(const char *path);
 
 /* If `path` is /dev/fd/N, check that N is a mounted FUSE device, and set
  * `*ret_fd` to it. It must have a request, as a new mount has INIT.

@@ -241,7 +241,7 @@ static const struct setting mount_rows[] = {
         "make every namespace change durable before it returns; same as "
         "leases=no"),
     SETTING_WORD("nonempty", nonempty, true,
-        "allow a mount point that is not empty"),
+        "do not warn if the mount point is not empty"),
 
     /* These have their usual meaning. */
     SETTING_WORD("soft", client.hard, false, NULL),

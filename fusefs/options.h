@@ -50,7 +50,7 @@ struct options {
 
     bool foreground;  /* -f */
     bool allow_other; /* other users may access the mount */
-    bool nonempty;    /* mount over a directory with entries */
+    bool nonempty;    /* hide its entries without a warning */
     bool stable_device;
     bool btime;
     bool auto_unmount;

@@ -47,7 +47,7 @@ START_TEST(missing_directory_is_named)
     char *real;
 
     (void)snprintf(path, sizeof path, "%s/nothing", dir);
-    ck_assert_int_eq(mountpoint_check(path, false, &real, &msg), -ENOENT);
+    ck_assert_int_eq(mountpoint_check(path, &real, &msg), -ENOENT);
     ck_assert_ptr_nonnull(strstr(msg.text, path));
 }
 END_TEST
@@ -60,21 +60,21 @@ START_TEST(file_is_no_mountpoint)
 
     add_entry();
     (void)snprintf(path, sizeof path, "%s/entry", dir);
-    ck_assert_int_eq(mountpoint_check(path, false, &real, &msg), -ENOTDIR);
+    ck_assert_int_eq(mountpoint_check(path, &real, &msg), -ENOTDIR);
     ck_assert_ptr_nonnull(strstr(msg.text, path));
 }
 END_TEST
 
-START_TEST(entries_are_only_hidden_on_request)
+START_TEST(entries_are_noticed_but_allowed)
 {
     struct errmsg msg = { "" };
     char *real = NULL;
     int rc;
 
+    ck_assert(!mountpoint_has_entries(dir));
     add_entry();
-    ck_assert_int_eq(mountpoint_check(dir, false, &real, &msg), -ENOTEMPTY);
-    ck_assert_ptr_nonnull(strstr(msg.text, "nonempty"));
-    rc = mountpoint_check(dir, true, &real, &msg);
+    ck_assert(mountpoint_has_entries(dir));
+    rc = mountpoint_check(dir, &real, &msg);
     ck_assert(rc == 0 || rc == -ENODEV); /* no /dev/fuse in a container */
     free(real);
 }
@@ -138,7 +138,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, missing_directory_is_named);
     tcase_add_test(tcase, file_is_no_mountpoint);
-    tcase_add_test(tcase, entries_are_only_hidden_on_request);
+    tcase_add_test(tcase, entries_are_noticed_but_allowed);
     tcase_add_test(tcase, only_autofs_has_a_process_group);
     tcase_add_loop_test(tcase, mountinfo_line_is_parsed_or_refused, 0,
                         (int)(sizeof lines / sizeof *lines));
