@@ -16,6 +16,7 @@
 #include "fusefs/mount.h"
 #include "fusefs/mountpoint.h"
 #include "fusefs/options.h"
+#include "fusefs/remount.h"
 #include "fusefs/respawn.h"
 #include "fusefs/upgrade_command.h"
 
@@ -99,30 +100,6 @@ static int run_as_successor(const struct options *options,
     return code;
 }
 
-/* Only kernel flags can be changed, which mount(8) does without a helper.
- * Returns only if mount(8) cannot be run. */
-static int remount(const struct options *options)
-{
-    struct errmsg msg = { "out of memory" };
-    char *flags;
-
-    if (asprintf(&flags, "remount,%s%s%s",
-                 options->client.read_only ? "ro" : "rw",
-                 options->mount_flags[0] != '\0' ? "," : "",
-                 options->mount_flags) >= 0) {
-        /* libmount repeats the current options, such as user_id. FUSE ignores
-         * them in mount(2), but refuses them in fsconfig(2), which libmount
-         * prefers from 2.39 on. */
-        /* NOLINTNEXTLINE(concurrency-mt-unsafe): there is one thread */
-        (void)setenv("LIBMOUNT_FORCE_MOUNT2", "always", 1);
-        (void)execlp("mount", "mount", "--internal-only", "-o", flags, "--",
-                     options->mountpoint, NULL);
-        errmsg_set(&msg, "cannot run mount(8): %s", err_text(errno));
-        free(flags);
-    }
-    return print_error(&msg, DAEMON_EXIT_MOUNT);
-}
-
 static int find_mountpoint(const struct options *options,
                            struct succession *succession,
                            struct errmsg *msg)
@@ -168,7 +145,8 @@ static int run(const struct options *options, struct succession *succession)
         return EXIT_SUCCESS;
     }
     if (options->remount && !options->fake) {
-        return remount(options);
+        remount_run(options, &msg);
+        return print_error(&msg, DAEMON_EXIT_MOUNT);
     }
     if (find_mountpoint(options, succession, &msg) != 0) {
         return print_error(&msg, DAEMON_EXIT_MOUNT);

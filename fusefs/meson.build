@@ -11,6 +11,7 @@ fusefs_sources = files(
   'mountpoint.c',
   'option_list.c',
   'options.c',
+  'remount.c',
   'respawn.c',
   'succession.c',
   'syslog_forwarder.c',

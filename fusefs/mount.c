@@ -402,6 +402,7 @@ int mount_open_channel(struct mount *mount)
 
     mount->ops.upgrade = upgrade_serve;
     mount->ops.expect_unmount = expect_unmount;
+    mount->ops.options = mount->options->description;
     mount->ops.ledger = mount->ledger;
     alias_set_ledger(mount->ledger);
     channel->wants_syncfs = mount->options->syncfs != OPTION_NO;

@@ -1,6 +1,7 @@
 #include "fusefs/option_list.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -250,7 +251,8 @@ static const struct setting mount_rows[] = {
     SETTING_WORD("ro", client.read_only, true, NULL),
     SETTING_WORD("rw", client.read_only, false, NULL),
     SETTING_WORD("async", client.sync_data, false, NULL),
-    SETTING_OTHER("noatime", set_noatime, NULL, NULL, NULL),
+    { "noatime", set_noatime, NULL, NULL,
+      SETTING_INTEGER(SETTING_TARGET, client.atime, ATIME_NONE), .min = 0 },
     SETTING_WORD("atime", client.atime, ATIME_RELATIVE, NULL),
     SETTING_WORD("relatime", client.atime, ATIME_RELATIVE, NULL),
     SETTING_WORD("norelatime", client.atime, ATIME_RELATIVE, NULL),
@@ -333,6 +335,16 @@ static int set_option(struct options *options,
     return rc;
 }
 
+/* As setting_find(), in both tables. */
+static const struct setting *find_setting(const char *name,
+                                          struct suggestion *near)
+{
+    const struct setting *setting = setting_find(&option_list_conf, name, near);
+
+    return setting != NULL ? setting
+                           : setting_find(&option_list_mount, name, near);
+}
+
 /* Apply "name" or "name=value", unless `only` is another name. `text` is
  * modified. */
 static int apply_option(struct options *options,
@@ -351,10 +363,7 @@ static int apply_option(struct options *options,
     if (*name == '\0' && value == NULL) {
         return 0; /* nothing between two commas */
     }
-    setting = setting_find(&option_list_conf, name, &near);
-    if (setting == NULL) {
-        setting = setting_find(&option_list_mount, name, &near);
-    }
+    setting = find_setting(name, &near);
     if (setting != NULL) {
         return set_option(options, setting, value, msg);
     }
@@ -398,4 +407,69 @@ int option_list_apply(struct options *options,
         list += *list == ',' ? 1 : 0;
     }
     return 0;
+}
+
+int option_list_visit(const char *list,
+                      option_list_visitor *visit,
+                      const void *context,
+                      struct errmsg *msg)
+{
+    int rc = 0;
+
+    while (*list != '\0') {
+        char *name = strndup(list, strcspn(list, "=,"));
+        const struct setting *setting;
+        int result;
+
+        if (name == NULL) {
+            return -ENOMEM;
+        }
+        setting = find_setting(config_trim_in_place(name), NULL);
+        free(name);
+        result = setting != NULL ? visit(context, setting, msg) : 0;
+        rc = result != 0 ? result : rc;
+        list += option_length(list);
+        list += *list == ',' ? 1 : 0;
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------- description */
+
+static void describe_table(const struct setting_table *table,
+                           const struct options *options,
+                           FILE *file)
+{
+    for (size_t i = 0; i < table->n_rows; i++) {
+        const struct setting *setting = setting_at(table, i);
+        const char *text;
+
+        if (setting->is_text) {
+            memcpy(&text, (const char *)options + setting->member.offset,
+                   sizeof text);
+            (void)fprintf(file, "%s=%s\n", setting->name,
+                          text != NULL ? text : "");
+        } else if (setting->member.size > 0) {
+            (void)fprintf(file, "%s=%" PRIu64 "\n", setting->name,
+                          setting_load(options, setting->member));
+        }
+    }
+}
+
+char *option_list_describe(const struct options *options)
+{
+    char *text = NULL;
+    size_t size;
+    FILE *file = open_memstream(&text, &size);
+
+    if (file == NULL) {
+        return NULL;
+    }
+    describe_table(&option_list_conf, options, file);
+    describe_table(&option_list_mount, options, file);
+    if (fclose(file) != 0) {
+        free(text);
+        return NULL;
+    }
+    return text;
 }

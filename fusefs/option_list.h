@@ -19,6 +19,25 @@ MUST_CHECK int option_list_apply(struct options *options,
                                  const char *only,
                                  struct errmsg *msg);
 
+struct setting;
+
+/* Errors: any, described in `msg` */
+typedef int option_list_visitor(const void *context,
+                                const struct setting *setting,
+                                struct errmsg *msg);
+
+/* Call `visit` for each known option of such a list.
+ * Errors: the last of `visit`, since later options override earlier ones;
+ * -ENOMEM */
+MUST_CHECK int option_list_visit(const char *list,
+                                 option_list_visitor *visit,
+                                 const void *context,
+                                 struct errmsg *msg);
+
+/* A line "NAME=VALUE" for each option that sets a member, with that member as a
+ * decimal number or a text. The caller frees it. NULL: out of memory. */
+char *option_list_describe(const struct options *options);
+
 /* Append `text` to a comma-separated list on the heap, which may be NULL.
  * Errors: -ENOMEM */
 MUST_CHECK int option_list_append(char **list, const char *text);

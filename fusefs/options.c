@@ -205,7 +205,11 @@ int options_parse_in(struct options *options,
     if (rc == 0) {
         rc = interpret(options, &arguments, msg);
     }
-    free(arguments.list);
+    options->list = arguments.list;
+    if (rc == 0) {
+        options->description = option_list_describe(options);
+        rc = options->description != NULL ? 0 : -ENOMEM;
+    }
     if (rc == -ENOMEM) {
         errmsg_set(msg, "out of memory");
     }
@@ -221,6 +225,8 @@ void options_clear(struct options *options)
     setting_close(&option_list_conf, options);
     setting_close(&option_list_mount, options);
     free(options->mount_flags);
+    free(options->list);
+    free(options->description);
     memset(options, 0, sizeof *options);
 }
 

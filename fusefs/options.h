@@ -42,6 +42,8 @@ struct options {
     char *metrics;     /* owned: address to serve metrics on, or NULL */
     char *mount_flags; /* owned: options for the kernel, comma-separated; may
                           be "" */
+    char *list;        /* owned: all -o, joined by commas; or NULL */
+    char *description; /* owned: see option_list_describe() */
 
     int64_t retry_ms; /* how long to retry mounting; INT64_MAX: no limit */
     enum log_level log_level;

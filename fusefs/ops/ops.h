@@ -32,6 +32,7 @@ struct ops_context {
     void (*upgrade)(void *context, fuse_req_t req);
     /* umount(8) is about to unmount. It gets channel.context too. */
     void (*expect_unmount)(void *context);
+    const char *options REBUILT; /* borrowed: see options_request.h; or NULL */
     struct ledger *ledger REBUILT; /* borrowed; may be NULL */
     struct errmsg damage;          /* why a crash has lost changes; or empty */
     /* That crash may have left requests without a reply. */

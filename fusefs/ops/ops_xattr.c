@@ -7,6 +7,7 @@
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/flush_request.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/options_request.h"
 #include "fusefs/ops/upgrade_request.h"
 
 #define ROOT_PREFIX "trusted."
@@ -106,12 +107,19 @@ void ops_getxattr(fuse_req_t req,
 {
     const struct fs_caller caller = begin_with_name(req, name);
     uint64_t ino = ops_ino(caller.client, node);
+    const char *options = ops_context(req)->options;
     char value[XATTR_SIZE_MAX];
     size_t length = 0;
     int rc;
 
     if (node == FUSE_ROOT_ID && strcmp(name, UPGRADE_REQUEST_XATTR) == 0) {
         upgrade(req, ops_identify(caller).uid, size);
+        return;
+    }
+    if (node == FUSE_ROOT_ID && options != NULL &&
+        strcmp(name, OPTIONS_REQUEST_XATTR) == 0) {
+        reply_value(req, size > 0 && size < strlen(options) ? -ERANGE : 0,
+                    options, strlen(options), size);
         return;
     }
     if (strcmp(name, FLUSH_REQUEST_XATTR) == 0) {

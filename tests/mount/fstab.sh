@@ -64,6 +64,11 @@ mount -o remount,ro "$mnt"
 exits 1 "Read-only file system" touch "$mnt/other"
 mount -o remount,rw "$mnt"
 touch "$mnt/other"
+for option in hard timeout=7s respawn dirsync strictatime snapdir=other; do
+    exits 32 "cannot change the option '${option%=*}'" mount -o "remount,ro,$option" "$mnt"
+done
+touch "$mnt/other" || fail "a refused remount has changed the flags"
+mount -o remount,soft,leases=yes,retry=5 "$mnt"
 
 # ------------------------------------------------ umount ends when all is saved
 
