@@ -33,13 +33,13 @@ jansson = dependency('jansson', version: '>= 2.11')
 expat = dependency('expat', version: '>= 2.4')
 curl = dependency('libcurl', version: '>= 7.84')
 microhttpd = dependency('libmicrohttpd', version: '>= 0.9.71')
+systemd = dependency('libsystemd')
 raft_why = '''libraft 0.15 (Debian 12) may lose acknowledged metadata: its leaders
 commit entries of earlier terms by counting replicas. Gabion needs cowsql/raft
 0.22.0 or 0.22.1: later versions change who frees entries. scripts/setup
 installs it.'''
 if get_option('servers')
   sqlite3 = dependency('sqlite3', version: '>= 3.40')
-  systemd = dependency('libsystemd')
   # Only the pure core of cowsql/raft is used, which 0.15 and its kin do not have.
   raft = dependency('raft', version: ['>= 0.22', '<= 0.22.1'], required: false,
     not_found_message: raft_why)

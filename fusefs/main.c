@@ -18,6 +18,7 @@
 #include "fusefs/options.h"
 #include "fusefs/remount.h"
 #include "fusefs/respawn.h"
+#include "fusefs/scope.h"
 #include "fusefs/upgrade_command.h"
 
 /* All later threads inherit the mask, so only the signal thread receives these
@@ -57,6 +58,11 @@ static int run_in_background(const struct options *options,
     if (daemon_start(&daemon, options->foreground,
                      succession->fds[SUCCESSION_DEVICE], &msg) != 0) {
         return print_error(&msg, DAEMON_EXIT_MOUNT);
+    }
+    if (!options->foreground &&
+        scope_leave_session(succession->origin->mountpoint, &msg) != 0) {
+        log_warn("the mount will end with this login session error=\"%s\"",
+                 msg.text);
     }
     if (daemon_open_log(options->log_file, &msg) != 0 ||
         daemon_write_pid(&daemon, options->pid_file, &msg) != 0 ||

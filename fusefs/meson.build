@@ -13,6 +13,7 @@ fusefs_sources = files(
   'options.c',
   'remount.c',
   'respawn.c',
+  'scope.c',
   'succession.c',
   'syslog_forwarder.c',
   'takeover.c',
@@ -23,8 +24,8 @@ subdir('echo')
 subdir('ops')
 
 fusefs_lib = static_library('fusefs', fusefs_sources,
-  c_args: '-DFUSE_USE_VERSION=312', dependencies: [client, fuse3])
-fusefs = declare_dependency(link_with: fusefs_lib, dependencies: [client, fuse3])
+  c_args: '-DFUSE_USE_VERSION=312', dependencies: [client, fuse3, systemd])
+fusefs = declare_dependency(link_with: fusefs_lib, dependencies: [client, fuse3, systemd])
 fusefs_program = executable('gabion-fusefs', 'main.c',
   c_args: '-DGABION_VERSION="' + meson.project_version() + '"',
   dependencies: fusefs, install: true)

@@ -58,6 +58,17 @@ echo "  boot took $((SECONDS - start)) s"
 [ "$(inside cat /mnt/gabion/first)" = kept ] || fail "what a program had written before the shutdown is lost"
 inside cmp /srv/closed /mnt/gabion/closed || fail "what was copied before the shutdown is lost"
 
+echo "a mount from a login session outlives the session, and the services that need it"
+inside sh -euc 'systemctl stop mnt-gabion.mount
+systemd-run --quiet --scope --unit=session-7 mount -a
+systemctl stop session-7.scope 2>/dev/null || true # it has ended if it is empty
+grep -qx kept /mnt/gabion/first
+systemd-run --quiet --remain-after-exit -p RequiresMountsFor=/mnt/gabion \
+    -p "ExecStop=/bin/sh -c \"echo kept >/mnt/gabion/last\"" true' >"$work/said" 2>&1 || fail "the mount has ended with its session"
+power_off 60
+boot
+[ "$(inside cat /mnt/gabion/last)" = kept ] || fail "the last write of a service is lost"
+
 echo "a client that crashes, with the example units"
 inside sh -euc 'systemctl stop mnt-gabion.mount
 cp /usr/share/doc/gabion/examples/mnt-gabion.*mount /run/systemd/system
