@@ -197,7 +197,6 @@ static void add_write(const struct flush *flush,
         .is_open = item->is_open,
         .is_encrypted = policy_is_encrypted(file_policy(item->file)),
     };
-    commit->is_promised = commit->is_promised || item->is_promised;
     if (item->destroys) {
         commit->destroys = true;
         commit->n_losses = MIN(commit->n_losses, pending->n_losses);
@@ -227,6 +226,19 @@ static size_t sort_items(struct flush *flush, struct flush_item **sorted)
     return n;
 }
 
+/* A full shard rejects a whole message if one of its commits has no grant, and
+ * that would break the promises in it. So all commits of a batch share the
+ * grant, as all files of one commit do. */
+static bool has_promise(const struct flush *flush)
+{
+    for (size_t i = 0; i < flush->n_items; i++) {
+        if (flush->items[i].is_promised) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Add a commit of these items, unless they have nothing to commit. */
 static void build_part(struct flush *flush, struct flush_item **items, size_t n)
 {
@@ -248,6 +260,7 @@ static void build_part(struct flush *flush, struct flush_item **items, size_t n)
                     .writes = &commits->writes[first],
                     .n_writes = commits->n_items - first,
                     .op_position = items[0]->op_position,
+                    .is_promised = has_promise(flush),
                     .is_deferred = flush->how == HOW_DEFER,
                     .n_losses = UINT64_MAX,
                     .session = flush->session,

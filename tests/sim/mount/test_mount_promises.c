@@ -97,6 +97,26 @@ START_TEST(without_a_grant_calls_return_the_real_error)
 }
 END_TEST
 
+/* The open file's data has no grant, and shares the message of the rename. */
+START_TEST(a_promised_replacement_survives_a_shard_that_fills_up)
+{
+    static const uint8_t data[SMALL] = { 1 };
+    struct fs_file *file;
+
+    begin();
+    OK(pair_put(writer, "open", 'n', 0));
+    OK(fs_open(CALLER(writer), ino_of(writer, "open"), O_RDWR, &file));
+    OK(pair_put(writer, "tmp", 'n', _i == 0 ? SMALL : LARGE));
+    OK(mount_sim_rename(writer, "tmp", "old"));
+    OK(fs_write(CALLER(writer), file, 0, data, sizeof data));
+    space_sim_set(SPACE_SIM_FULL);
+    OK(pair_sync());
+    OK(fs_close(file, NULL, NULL));
+    ck_assert(pair_has("old", 'n', _i == 0 ? SMALL : LARGE));
+    pair_end();
+}
+END_TEST
+
 START_TEST(a_removal_that_needs_space_is_not_refused_later)
 {
     begin();
@@ -688,6 +708,8 @@ int main(void)
     TCase *tcase = tcase_create("promises");
 
     tcase_add_test(tcase, without_a_grant_calls_return_the_real_error);
+    tcase_add_loop_test(
+        tcase, a_promised_replacement_survives_a_shard_that_fills_up, 0, 2);
     tcase_add_test(tcase, a_removal_that_needs_space_is_not_refused_later);
     tcase_add_loop_test(tcase, a_close_fails_while_nodes_cannot_store_its_data,
                         0, 2);
