@@ -242,6 +242,12 @@ void file_store_note_removal(struct file_store *store, uint64_t ino)
     file_put(file);
 }
 
+bool file_is_removed(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    return file->is_removed;
+}
+
 void file_store_discard(struct file_store *store, uint64_t ino)
 {
     uint64_t now = session_last_deferred(store->config.session);

@@ -60,6 +60,9 @@ void file_take(struct flush_item *item,
                enum flush_how how,
                enum log_wait *wait);
 
+/* See file_store_note_removal(). */
+bool file_is_removed(struct file *file);
+
 /* Whether the taken data need not be stored: the file's removal is among the
  * ops up to `op_position`, or it is removed and data cannot be stored now. */
 bool file_may_drop(struct file *file, uint64_t op_position);

@@ -54,16 +54,18 @@ static int pack_object(struct flush *flush, struct flush_object *object)
     return rc;
 }
 
-/* A file with a commit of its own is packed only if the shard would refuse that
- * commit once the files of the earlier ones have been removed, and the pack has
- * become garbage. */
+/* A pack must not become garbage between the commits of one message, or the
+ * shard would refuse the later ones after the removals that follow their data.
+ * So a file with a commit of its own is packed only if it stays, and only if
+ * the shard would refuse such a commit, as after a lost message. */
 static bool may_pack(const struct flush *flush, const struct flush_item *item)
 {
     return !file_has_failed(item->file) &&
            (item->op_position == flush->op_position ||
-            session_feature_level(flush->store->config.session,
-                                  file_shard(item->file)) >=
-                FEATURE_LEVEL_NARROW);
+            (!file_is_removed(item->file) &&
+             session_feature_level(flush->store->config.session,
+                                   file_shard(item->file)) >=
+                 FEATURE_LEVEL_NARROW));
 }
 
 /* Inline data is written several times on each replica of its shard, and is

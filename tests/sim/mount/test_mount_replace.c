@@ -228,11 +228,12 @@ START_TEST(a_rename_waits_for_a_commit_that_has_timed_out)
 }
 END_TEST
 
-/* The removed file stays an orphan until a later message. Otherwise the pack
- * would be garbage at the second commit, which the shard would then refuse. */
+/* In a pack, the first file's removal would make it garbage before the second
+ * commit, which the shard would refuse. That takes a mount that is alone. */
 START_TEST(a_removal_takes_no_other_file_of_its_pack)
 {
     begin(LARGE);
+    ck_assert_int_eq(mount_sim_free(other), 0);
     put(writer, "g", '0');
     ck_assert_int_eq(sync_writer(), 0);
     replace('1');
@@ -250,6 +251,7 @@ START_TEST(a_removal_takes_no_other_file_of_its_pack)
     n_messages = 0;
     ck_assert_int_eq(sync_writer(), 0);
     ck_assert_uint_eq(n_messages, 1);
+    other = mount_sim_new(false, 1);
     check(other, "/d/g", '2');
     end();
 }
