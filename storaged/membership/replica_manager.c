@@ -10,6 +10,7 @@
 #include "cluster/map/topology.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
+#include "storaged/raft/log/raft_members.h"
 
 #define IDLE_MS  5000 /* poll interval, if no new map wakes the thread */
 #define RETRY_MS 500
@@ -34,8 +35,20 @@ static bool should_abort(void *context)
 
 /* --------------------------------------------------------- removed replicas */
 
-/* Whether the node leads the group and confirms that the replica is not a
- * member. A leader with an older term than the replica's does not count. */
+/* Whether a leader cannot have missed the replica's addition, as a deposed one
+ * may. A removed replica that keeps campaigning can have the higher term. But
+ * if it lists itself, its addition is in its log, and so within the leader's
+ * committed entries once those are as many. */
+static bool knows_of_addition(const Gabion__ShardStatsReply *leader,
+                              const struct raft_view *view)
+{
+    return leader->term >= view->term ||
+           (raft_members_find(&view->members, view->replica) != NULL &&
+            leader->committed >= view->last);
+}
+
+/* Whether the node leads the group and confirms that the replica is no longer a
+ * member. */
 static bool confirms_removal(struct replica_manager *manager,
                              const struct cluster_map *map,
                              uint32_t node,
@@ -49,7 +62,7 @@ static bool confirms_removal(struct replica_manager *manager,
         .shard = shard);
     bool is_removed =
         rc == 0 && reply->leads && reply->settled && reply->n_member > 0 &&
-        reply->term >= view->term &&
+        knows_of_addition(reply, view) &&
         !id_list_has64(reply->member, reply->n_member, view->replica);
 
     gabion__shard_stats_reply__free_unpacked(reply, NULL);

@@ -207,6 +207,7 @@ struct raft_view {
     bool is_leader;
     uint64_t term;
     uint64_t committed;   /* highest index known to be committed */
+    uint64_t last;        /* index of the last entry of the log */
     uint64_t read_index;  /* of raft_group_read_begin(); leaders only */
     uint32_t leader_node; /* 0: not known */
     /* The other voters, for term checks, and how many of them must agree to

@@ -156,6 +156,7 @@ static void make_view(const struct node_replica *replica,
     ret_view->is_leader = raft_group_read_begin(replica->raft, &read) == 0;
     ret_view->term = status.term;
     ret_view->committed = status.commit;
+    ret_view->last = status.last;
     ret_view->catch_up_index = status.catch_up_index;
     ret_view->read_index = read.index;
     ret_view->leader_node = status.leader_node;
