@@ -190,8 +190,19 @@ class PowerCutTest:
             if status == 0 and each.remaining():
                 raise Failure(f"{each.tool} has succeeded, but left {sorted(each.remaining())}")
             self.counts["failed tools"] += status != 0
+        await wait_clear(self._find_absent, RECOVERY_SECONDS)
         await self._mount.unmount()
         return [set(each.new) - each.remaining() for each in imports]
+
+    async def _find_absent(self) -> str | None:
+        """An unmount gives up after the mount's timeout, and a busy machine may start later."""
+        try:
+            status = await self._admin.status()
+        except Failure as failure:
+            return str(failure)
+        is_back = (all(node["state"] == "up" for node in status["nodes"])
+                   and all(shard["leader"] for shard in status["shards"]))
+        return None if is_back else "the nodes have not returned"
 
     def _remove_partial(self, documents: Path) -> None:
         for path in documents.iterdir():

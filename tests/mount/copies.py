@@ -138,8 +138,9 @@ class Series:
                 for where, now in ("second", shown(other)), ("first", shown(top)):
                     lines = differences(before[top], now)
                     assert not lines, f"{command}: the {where} mount shows {lines}"
-                assert describe(other) == result["source" if top == self.source else "target"], \
-                    f"{command}: the second mount has another tree"
+                lines = differences(result["source" if top == self.source else "target"],
+                                    describe(other))
+                assert not lines, f"{command}: the second mount has {lines}"
         self.steps.append((command, result, messages))
 
     def copy_anyhow(self):
