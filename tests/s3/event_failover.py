@@ -42,13 +42,15 @@ class Failover(webhooks.TestCase):
         hook = self.webhook()
         progress = s3test.MOUNTED_BUCKETS / ".gabion-s3/webhooks" / hook.name
 
+        def is_saved_as_open(key):
+            return f"open-{key}".encode() in os.getxattr(progress, *os.listxattr(progress))
+
         def put_and_await_save(key):
             with open(self.directory / f"open-{key}", "wb", buffering=0) as file:
                 file.write(b"1")
                 os.fsync(file.fileno())
                 self.put(key)
-                s3test.wait_until(lambda: f"open-{key}".encode() in os.getxattr(
-                    progress, *os.listxattr(progress)), "a save")
+                s3test.wait_until(lambda: is_saved_as_open(key), "a save")
 
         with self.gateway(hook) as gateway:
             self.configure(gateway, hook.rule())
@@ -57,6 +59,8 @@ class Failover(webhooks.TestCase):
             hook.status = 503
             s3test.gabion("snapshot", "create", "/", "early")
             put_and_await_save("b")
+            # That save adds a file to the queue, whose directory the rollback must remove.
+            s3test.wait_until(lambda: not is_saved_as_open("b"), "the save of the close")
             undo = s3test.gabion("snapshot", "rollback", f"{s3test.BUCKETS}@early").split()[-1]
             put_and_await_save("c")
         for snapshot in undo, "/@early":
