@@ -8,6 +8,7 @@
 #include "common/feature.h"
 #include "common/mix64.h"
 #include "common/op_flags.h"
+#include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_prealloc.h"
 #include "tests/lib/meta_commit.h"
 #include "tests/run_suite.h"
@@ -207,12 +208,30 @@ START_TEST(a_commit_keeps_only_a_ctime_that_was_shown_with_its_data)
 }
 END_TEST
 
+/* That is how the result of an op in another shard reaches a mount. */
+START_TEST(the_attributes_of_another_shard_keep_the_ranges)
+{
+    const struct meta_inode inode = { .mode = S_IFREG,
+                                      .unwritten = 7,
+                                      .preallocated = { 1, 20, true } };
+    Gabion__Attr *attr = meta_inode_attr(&inode);
+    struct meta_inode copy = apply_inode_of_attr(attr);
+
+    ck_assert_uint_eq(copy.unwritten, 7);
+    ck_assert_uint_eq(copy.preallocated.from, 1);
+    ck_assert_uint_eq(copy.preallocated.to, 20);
+    ck_assert(copy.preallocated.has_gaps);
+    gabion__attr__free_unpacked(attr, NULL);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("apply_prealloc");
     TCase *all = tcase_create("all");
 
     tcase_set_timeout(all, 120);
+    tcase_add_test(all, the_attributes_of_another_shard_keep_the_ranges);
     tcase_add_test(all, the_space_is_that_of_data_and_preallocated_ranges);
     tcase_add_test(all, a_file_that_is_fully_written_keeps_no_ranges);
     tcase_add_loop_test(all, the_list_is_bounded_and_loses_no_range, 0, 2);
