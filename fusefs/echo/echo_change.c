@@ -309,16 +309,16 @@ static int clear_site(struct echo_tree *tree,
  * only one entry, so this is not possible while it has a name. */
 static int raise_on_self(struct echo_tree *tree, uint64_t ino, unsigned events)
 {
-    enum echo_usage usage = echo_use_check(&tree->use, ino);
     struct fs_known known;
     struct site site;
     int rc;
 
-    if (usage == ECHO_EVICTED || !fs_known_get(tree->client, ino, &known)) {
+    if (echo_use_evict(&tree->use, ino) ||
+        !fs_known_get(tree->client, ino, &known)) {
         return 0;
     }
     if (S_ISDIR(known.stat.st_mode)) {
-        if (usage == ECHO_IN_USE ||
+        if (echo_use_check(&tree->use, ino) != ECHO_CACHED ||
             (known.has_name &&
              fs_known_get(tree->client, known.parent, NULL))) {
             return 0;
@@ -345,7 +345,8 @@ static int raise_on_self(struct echo_tree *tree, uint64_t ino, unsigned events)
 /* ------------------------------------------------------------------ content */
 
 /* A file with hard links may be open under a name that is not recorded. A
- * phantom would also cost a file its pages. */
+ * phantom would also cost a file its pages, and detach the mounts on it in all
+ * namespaces. Only pruning proves that there are none. */
 static bool must_use_entry(struct echo_tree *tree,
                            const struct site *site,
                            const struct echo_change *change)
@@ -360,7 +361,7 @@ static bool must_use_entry(struct echo_tree *tree,
         return occupant == 0 && known.is_open;
     }
     return (change->events == ECHO_ATTRIB && known.was_opened) ||
-           echo_use_check(&tree->use, change->ino) == ECHO_IN_USE;
+           !echo_use_evict(&tree->use, change->ino);
 }
 
 static int raise_content(struct echo_changes *changes,
@@ -435,7 +436,7 @@ static int prepare_source(struct echo_tree *tree,
     int rc;
 
     if (occupant == change->ino && edit->has_to &&
-        echo_use_check(&tree->use, occupant) != ECHO_EVICTED &&
+        !echo_use_evict(&tree->use, occupant) &&
         check_left(tree, &edit->from, occupant) == 0) {
         edit->moves_entry = true;
         return 0;
@@ -473,7 +474,7 @@ static int prepare_edit(struct echo_changes *changes,
     }
     if (edit->has_from && change->at.parent != 0 &&
         !fs_known_get(tree->client, change->at.parent, NULL) &&
-        echo_use_check(&tree->use, change->ino) != ECHO_EVICTED) {
+        !echo_use_evict(&tree->use, change->ino)) {
         echo_tree_visit(tree, change->at.path); /* its entry is to follow it */
     }
     rc = open_site(tree, &change->at, edit->from.slot, &edit->to);

@@ -25,10 +25,7 @@ struct echo_spare echo_tree_spare(const struct echo_tree *tree, uint64_t ino)
 
 bool echo_tree_is_mounted(struct echo_tree *tree)
 {
-    int rc = mountpoint_update(&tree->mount);
-
-    tree->use.parent_mount = rc == -EBUSY ? tree->mount.id : 0;
-    return rc != -ENOENT;
+    return mountpoint_update(&tree->mount) != -ENOENT;
 }
 
 static void release_from(struct echo_tree *tree, int first)

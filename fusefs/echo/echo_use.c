@@ -10,9 +10,8 @@
 
 #include "common/array.h"
 #include "common/clock.h"
-#include "common/config/mountpoint_line.h"
 
-/* The list of working directories lasts this many times as long as it took. */
+/* A list from /proc lasts this many times as long as it took. */
 #define REUSE_FACTOR 3
 
 /* Names of different ages can form a cycle. */
@@ -41,6 +40,11 @@ static uint64_t node_at(const struct echo_use *use, const char *path)
     return (uint64_t)halves[0] << 32 | halves[1];
 }
 
+static int64_t expiry_ns(int64_t began_ns)
+{
+    return began_ns + (clock_mono_ns() - began_ns) * (REUSE_FACTOR + 1);
+}
+
 static void list_working(struct echo_use *use)
 {
     int64_t began_ns = clock_mono_ns();
@@ -64,8 +68,7 @@ static void list_working(struct echo_use *use)
         }
     }
     (void)closedir(proc);
-    use->valid_until_ns =
-        began_ns + (clock_mono_ns() - began_ns) * (REUSE_FACTOR + 1);
+    use->valid_until_ns = expiry_ns(began_ns);
 }
 
 static bool is_within(struct client *client, uint64_t ino, uint64_t directory)
@@ -100,55 +103,64 @@ bool echo_use_is_inhabited(struct echo_use *use, uint64_t directory)
     return is_found;
 }
 
-/* For kernels that cannot prune. Only the last part of the path is compared. */
-static bool may_be_mount_point(const struct echo_use *use, const char *name)
+/* For kernels that cannot prune. */
+static bool may_be_mount_point(struct echo_use *use, const char *name)
 {
-    FILE *file =
-        use->parent_mount != 0 ? fopen("/proc/self/mountinfo", "re") : NULL;
-    struct mountpoint_line mount;
-    char *line = NULL;
-    size_t capacity = 0;
-    bool is_found = false;
+    int64_t began_ns = clock_mono_ns();
 
-    if (file == NULL) {
-        return false;
+    if (began_ns >= use->mounts_until_ns) {
+        echo_mounts_update(&use->mounts, use->device);
+        use->mounts_until_ns = expiry_ns(began_ns);
     }
-    while (!is_found && getline(&line, &capacity, file) > 0) {
-        is_found = mountpoint_parse_line(line, &mount) == 0 &&
-                   mount.parent_id == use->parent_mount &&
-                   mount.path[0] == '/' &&
-                   strcmp(strrchr(mount.path, '/') + 1, name) == 0;
-    }
-    free(line);
-    (void)fclose(file);
-    return is_found;
+    return echo_mounts_has_name(&use->mounts, name);
 }
 
-/* A file that survives pruning may be a mount point. For a directory that
- * proves nothing, because the cached names below it keep it. */
-enum echo_usage echo_use_check(struct echo_use *use, uint64_t ino)
+/* Returns ECHO_CACHED if only /proc can show whether the inode is in use. A
+ * file that survives pruning may be a mount point. For a directory that proves
+ * nothing, because the cached names below it keep it. */
+static enum echo_usage prune(struct echo_use *use,
+                             uint64_t ino,
+                             struct fs_known *ret_known)
 {
-    struct fs_known known;
     bool is_pruned;
 
-    if (!fs_known_get(use->ops->client, ino, &known)) {
+    if (!fs_known_get(use->ops->client, ino, ret_known)) {
         return ECHO_EVICTED;
     }
-    if (known.is_open) {
+    if (ret_known->is_open) {
         return ECHO_IN_USE;
     }
     is_pruned = channel_prune(fuse_session_fd(use->ops->session), &ino, 1) == 0;
     if (!echo_reply_probe(ino)) {
         return ECHO_EVICTED;
     }
-    return (S_ISDIR(known.stat.st_mode)
-                ? echo_use_is_inhabited(use, ino)
-                : is_pruned || may_be_mount_point(use, known.name))
+    return is_pruned && !S_ISDIR(ret_known->stat.st_mode) ? ECHO_IN_USE
+                                                          : ECHO_CACHED;
+}
+
+enum echo_usage echo_use_check(struct echo_use *use, uint64_t ino)
+{
+    struct fs_known known;
+    enum echo_usage usage = prune(use, ino, &known);
+
+    if (usage != ECHO_CACHED) {
+        return usage;
+    }
+    return (S_ISDIR(known.stat.st_mode) ? echo_use_is_inhabited(use, ino)
+                                        : may_be_mount_point(use, known.name))
                ? ECHO_IN_USE
                : ECHO_CACHED;
 }
 
+bool echo_use_evict(struct echo_use *use, uint64_t ino)
+{
+    struct fs_known known;
+
+    return prune(use, ino, &known) == ECHO_EVICTED;
+}
+
 void echo_use_close(struct echo_use *use)
 {
+    echo_mounts_close(&use->mounts);
     free(use->working);
 }

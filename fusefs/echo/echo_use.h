@@ -2,15 +2,17 @@
  * thread-safe. */
 #pragma once
 
+#include "fusefs/echo/echo_mounts.h"
 #include "fusefs/ops/echo_reply.h"
 
 struct echo_use {
     struct ops_context *ops; /* borrowed */
     dev_t device;            /* of the mount */
-    unsigned parent_mount;   /* its id, if there are mounts on it; or 0 */
     uint64_t *working;       /* owned: the working directories on it */
     size_t n_working;
     int64_t valid_until_ns; /* of that list; clock_mono_ns() */
+    struct echo_mounts mounts;
+    int64_t mounts_until_ns; /* clock_mono_ns() */
 } REBUILT;
 
 enum echo_usage {
@@ -21,6 +23,9 @@ enum echo_usage {
 
 /* This first has the kernel drop the inode, if nothing refers to it. */
 enum echo_usage echo_use_check(struct echo_use *use, uint64_t ino);
+
+/* Whether echo_use_check() would return ECHO_EVICTED. This reads no /proc. */
+bool echo_use_evict(struct echo_use *use, uint64_t ino);
 
 /* Whether an open file or a working directory is in or below the directory. */
 bool echo_use_is_inhabited(struct echo_use *use, uint64_t directory);

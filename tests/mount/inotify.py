@@ -161,10 +161,47 @@ def mounted_file(there, here):
     settle()
     run("mount", "--bind", "/dev/null", here / "file")
     with watch(here):
-        time.sleep(0.05)  # the echo's copy of the mount table may be this old
         (there / "file").write_text("hidden")
         settle()
     run("umount", here / "file")
+
+
+@contextlib.contextmanager
+def container(covered):
+    """A process in a mount namespace of its own, with /dev/null mounted on that file."""
+    script = 'mount --bind /dev/null "$0" && echo && read -r _'
+    with subprocess.Popen(["unshare", "--mount", "sh", "-c", script, covered],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdout.readline()
+        yield process
+
+
+def is_covered(namespace, path):
+    return subprocess.run(["nsenter", f"--mount={namespace}", "test", "-c", path]).returncode == 0
+
+
+def unseen_container(there, here):
+    """/proc does not show the namespace, as for a client that is in a container itself."""
+    (there / "file").touch()
+    with watch(here) as watcher:
+        with container(here / "file") as process:
+            namespace = os.open(f"/proc/{process.pid}/ns/mnt", os.O_RDONLY)
+        (there / "file").write_text("hidden")
+        watcher.take("MODIFY file", "CLOSE_WRITE file")
+    assert is_covered(f"/proc/{os.getpid()}/fd/{namespace}", here / "file")
+    os.close(namespace)
+
+
+def early_container(there, here):
+    """It covers a file whose creation has not been echoed yet."""
+    with watch(here) as watcher:
+        with contextlib.ExitStack() as stack:
+            with stopped(echo_process()):
+                (there / "file").touch()
+                process = stack.enter_context(container(here / "file"))
+            settle()
+            assert is_covered(f"/proc/{process.pid}/ns/mnt", here / "file")
+        watcher.wait("CREATE file")
 
 
 def own_changes(there, here):
