@@ -5,6 +5,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "fusefs/ops/caller.h"
 #include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/intake.h"
 #include "fusefs/ops/ops.h"
@@ -67,6 +68,20 @@ void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     }
 }
 
+/* Whether overlayfs, as it is mounted, tests for TMPFILE (ovl_make_workdir()).
+ * Only a program's request has O_TMPFILE among its flags. After a refusal,
+ * overlayfs copies files up under a temporary name. That needs fewer RPCs than
+ * linking a draft that has been synced. Some kernels, such as Linux 6.1 before
+ * 6.1.184, would also keep the draft's nameless entry, and then fail with
+ * ESTALE. An overlay that an earlier client has accepted must go on working. */
+static bool is_overlay_probe(const struct fs_caller *caller,
+                             mode_t mode,
+                             int flags)
+{
+    return channel_is_tmpfile() && (flags & O_TMPFILE) == 0 &&
+           mode == S_IFREG && !caller_is_copying_up((uint32_t)caller->pid);
+}
+
 void ops_create(fuse_req_t req,
                 fuse_ino_t parent,
                 const char *name,
@@ -76,8 +91,9 @@ void ops_create(fuse_req_t req,
     const struct fs_caller caller = ops_begin_caller(req);
     struct fuse_entry_param entry;
     struct fs_created created;
-    int rc = ops_is_snapshot(req, parent)
-                 ? -EROFS
+    int rc = ops_is_snapshot(req, parent) ? -EROFS
+             : is_overlay_probe(&caller, mode, fi->flags)
+                 ? -EOPNOTSUPP
                  : fs_cache_create(&caller, ops_ino(caller.client, parent),
                                    channel_is_tmpfile() ? NULL : name, mode,
                                    fi->flags, &created);
