@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/inflight.h"
 
@@ -278,6 +279,9 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
     struct ops_context *context = userdata;
 
     context->checks_chattr = conn->proto_minor >= 34; /* Linux 5.14 */
+    if (context->channel.serves_statx && conn->proto_minor < 39) {
+        log_warn("btime has no effect, it needs Linux 6.6 or later");
+    }
     want(conn, FUSE_CAP_IOCTL_DIR);
     want(conn, FUSE_CAP_ASYNC_READ);
     want(conn, FUSE_CAP_ATOMIC_O_TRUNC);
