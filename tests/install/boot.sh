@@ -76,7 +76,7 @@ sed -i s/,host2,host3// /run/systemd/system/mnt-gabion.mount
 systemctl daemon-reload' >"$work/said" 2>&1 || fail "installing the units"
 for unit in mnt-gabion.mount mnt-gabion.automount; do
     if [ $unit = mnt-gabion.automount ] && ! inside test -e /dev/autofs; then
-        echo "  $unit is not tested: the kernel has no autofs"
+        echo "SKIP: $unit needs autofs"
         continue
     fi
     inside systemctl start $unit

@@ -1,8 +1,10 @@
 # Sourced by tests that boot a machine of their own: the Debian in $root, in
-# $work, which is removed afterwards with everything that runs there.
+# $work, which is removed afterwards with everything that runs there. The machine is a container,
+# or a guest if GABION_TEST_LINUX names a kernel of kernels.bash.
 #
 # shellcheck shell=bash disable=SC2154,SC2317
-container= # while it runs: the pid of container.sh, the parent of its init
+container=   # while it runs: the pid of container.sh, the parent of its init; or that of guest.sh
+patience=120 # the seconds after which a wait counts as a hang
 
 cleanup() {
     local rc=$?
@@ -30,7 +32,7 @@ power_on() {
 # Until all is started that starts, or has failed.
 boot() {
     power_on
-    local end=$((SECONDS + 120))
+    local end=$((SECONDS + patience))
     until inside systemctl is-system-running --wait >"$work/said" 2>&1 || grep -qx degraded "$work/said"; do
         kill -0 "$container" || fail "no container: $(cat "$work/console")"
         [ $SECONDS -lt $end ] || fail "the container has not booted"
@@ -74,9 +76,9 @@ has_failed() {
     inside systemctl --failed --no-legend --plain | cut -d' ' -f1
 }
 
-# wait_inside COMMAND...: until it succeeds in the machine, for two minutes at most
+# wait_inside COMMAND...: until it succeeds in the machine
 wait_inside() {
-    local end=$((SECONDS + 120))
+    local end=$((SECONDS + patience))
     until inside "$@" >"$work/said" 2>&1; do
         [ $SECONDS -lt $end ] || return 1
         sleep 0.5
@@ -98,3 +100,6 @@ manual_commands() {
         { was_command = /^    / }' "$top/docs/$1.md" | sed "${4:-}" | grep . ||
         fail "docs/$1.md has no block $3 under '$2'"
 }
+
+# shellcheck source=tests/install/machine_guest.sh
+[ -z "${GABION_TEST_LINUX:-}" ] || . "$top/tests/install/machine_guest.sh"

@@ -16,6 +16,17 @@ test('readme', files('readme.sh'), args: [meson.project_build_root()], suite: 'i
 test('installed', files('installed.sh'), args: [meson.project_build_root()], suite: 'install', priority: 10, timeout: 120)
 test('setup', files('setup.sh'), suite: 'install', timeout: 120)
 test('release', files('release.sh'), suite: 'install', timeout: 120)
+test('skips', files('skips.sh'), suite: 'install', timeout: 120)
 # Its 17 nodes need two cores.
 test('hosts', files('hosts.sh'), args: [meson.project_build_root()],
   suite: 'extended', is_parallel: false, priority: 200, timeout: 1200)
+
+# In guests with the kernels of kernels.bash. See also ../mount/meson.build.
+kernels = ['6.1', '6.12']
+on_kernel = files('on_kernel.sh')
+foreach linux : kernels
+  test('automount_' + linux, files('automount.sh'), args: [meson.project_build_root()], env: {'GABION_TEST_LINUX': linux},
+    suite: linux == '6.1' ? ['kernels', 'old_kernel'] : 'kernels', priority: 150, timeout: 1800)
+  test('boot_' + linux, files('boot.sh'), args: [meson.project_build_root()], env: {'GABION_TEST_LINUX': linux},
+    suite: 'kernels', priority: 300, timeout: 3600)
+endforeach

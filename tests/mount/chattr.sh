@@ -48,7 +48,7 @@ done
 ln "$data/closed/file" "$data/link"
 ln -s plain "$data/symlink"
 touch -d 2001-01-01 "$data/plain"
-if printf '%s\n' 6.6 "$(uname -r)" | sort -VC; then
+if has_linux 6.6; then
     [ "$(stat -c %W "$data/plain")" -ge "$before" ] || fail "no birth time: $(stat "$data/plain")"
 fi
 expect_error "not supported" chattr +S "$data/plain"

@@ -61,6 +61,11 @@ is_long_form() {
     [ -n "${GABION_TEST_LONG:-}" ]
 }
 
+# has_linux VERSION: or a later one
+has_linux() {
+    printf '%s\n' "$1" "$(uname -r)" | sort -CV
+}
+
 # sized SHORT LONG: print the value for the form that is running. See also forms.py.
 sized() {
     if is_long_form; then echo "$2"; else echo "$1"; fi

@@ -38,7 +38,7 @@ if [ -n "${GABION_PREVIOUS_BUILD:-}" ]; then
 elif git -C "$top" cat-file -e "$previous^{commit}" 2>/dev/null; then
     build_previous || fail "$previous cannot be built"
 else
-    echo "commit $previous is not in this checkout's history: testing restarts only"
+    echo "SKIP: commit $previous is not in this checkout's history: testing restarts only"
 fi
 
 # Whether $old has no feature levels. `gabion shards` came with them.

@@ -10,7 +10,7 @@ up_and_mount
 reader=$(mount_pid)
 cluster mount "$other" >/dev/null
 python3 "$here/shares.py" "$mnt" "$other" || fail "a change is not seen"
-if printf '%s\n' 6.6 "$(uname -r)" | sort -CV; then # see docs/consistency.md
+if has_linux 6.6; then # see docs/consistency.md
     python3 "$here/appends.py" "$(sized 1 5)" "$mnt" "$other" || fail "an append is not seen"
 fi
 

@@ -43,8 +43,8 @@ umount "$mnt"
 echo "umount runs the helper even if mount(8) has recorded no option"
 mount -t gabion "$source" "$mnt"
 LIBMOUNT_DEBUG=cxt umount "$mnt" 2>&1 | contains "umount.fuse.gabion .*\.\. found" || fail "umount skips the helper"
-if [ ! -e /dev/loop-control ] || ! printf '6.18\n%s\n' "$(uname -r)" | sort -CV; then
-    echo "the rest needs loop devices and Linux 6.18"
+if [ ! -e /dev/loop-control ] || ! has_linux 6.18; then
+    echo "SKIP: the rest needs loop devices and Linux 6.18"
     exit 0
 fi
 umount /dev/loop-control

@@ -1,0 +1,50 @@
+#!/bin/bash
+# Boot one of Debian's kernels under QEMU, until it powers off. The console is the standard output.
+#
+#   guest.sh LINUX DISK CONTROL [TAP]
+#
+# LINUX is a name of kernels.bash, and DISK an image of ext4. guest_init.sh explains what the guest
+# makes of that and of the folder CONTROL. It has a network only if TAP names a device.
+set -eu -o pipefail
+top=$(cd "$(dirname "$0")/../.." && pwd)
+# shellcheck source=tests/install/kernels.bash
+. "$top/tests/install/kernels.bash"
+control=${3:?usage: guest.sh LINUX DISK CONTROL [TAP]}
+folder=$(kernel_folder "$1")
+machine=$(kernel_machine "$1")
+has_kernel "$1" || {
+    echo "there is no Linux $1; run scripts/setup kernels $1" >&2
+    exit 1
+}
+
+mkdir "$control/initrd"
+cp -r "$folder"/{busybox,modules} "$control/initrd"
+install "$top/tests/install/guest_init.sh" "$control/initrd/init"
+(cd "$control/initrd" && find . | cpio --quiet -o -H newc) >"$control/initrd.cpio"
+mkfifo "$control"/commands.{in,out}
+
+case $machine in
+x86_64) options=(-machine pc) model=Westmere,+rdrand console=ttyS0 ;;
+aarch64) options=(-machine virt) model=cortex-a72 console=ttyAMA0 ;;
+esac
+if [ "$machine" != "$(uname -m)" ]; then
+    # While the guest is busy, its clock counts instructions, so a slow host causes no timeouts. That doubles the cost.
+    options+=(-accel tcg -cpu "$model" -icount shift=0)
+elif [ -w /dev/kvm ]; then
+    options+=(-accel kvm -cpu host -smp 2)
+else
+    options+=(-accel tcg -cpu "$model")
+fi
+[ $# -eq 3 ] || options+=(-netdev "tap,id=net,ifname=$4,script=no,downscript=no" -device "virtio-net-pci,netdev=net,romfile=")
+# Without udev, systemd would wait for the device of a getty. There is no module for binfmt_misc. The last line saves time.
+parameters="console=$console quiet panic=-1 printk.time=1 no_timer_check net.ifnames=0 systemd.getty_auto=0
+    systemd.mask=systemd-binfmt.service
+    mitigations=off cryptomgr.notests pci=noacpi rodata=off init_on_alloc=0 systemd.condition-needs-update=0"
+
+exec "qemu-system-$machine" "${options[@]}" -m 3G -nodefaults -display none -no-reboot -serial stdio \
+    -kernel "$folder/linux" -initrd "$control/initrd.cpio" -append "${parameters//$'\n'/}" \
+    -drive "file=$2,format=raw,if=virtio,cache=unsafe" \
+    -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
+    -virtfs "local,path=$control,mount_tag=control,security_model=none" \
+    -chardev "pipe,id=commands,path=$control/commands" -device virtio-serial-pci -device virtserialport,chardev=commands \
+    </dev/null
