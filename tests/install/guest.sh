@@ -27,13 +27,14 @@ case $machine in
 x86_64) options=(-machine pc) model=Westmere,+rdrand console=ttyS0 ;;
 aarch64) options=(-machine virt) model=cortex-a72 console=ttyAMA0 ;;
 esac
-if [ "$machine" != "$(uname -m)" ]; then
-    # While the guest is busy, its clock counts instructions, so a slow host causes no timeouts. That doubles the cost.
-    options+=(-accel tcg -cpu "$model" -icount shift=0)
-elif [ -w /dev/kvm ]; then
+if [ "$machine" = "$(uname -m)" ] && [ -w /dev/kvm ]; then
     options+=(-accel kvm -cpu host -smp 2)
-else
+elif [ $# -gt 3 ]; then
     options+=(-accel tcg -cpu "$model")
+else
+    # While the guest is busy, its clock counts instructions, so a loaded host causes no timeouts.
+    # A guest with a network cannot have that, because its clock must keep up with those of its peers.
+    options+=(-accel tcg -cpu "$model" -icount shift=0)
 fi
 [ $# -eq 3 ] || options+=(-netdev "tap,id=net,ifname=$4,script=no,downscript=no" -device "virtio-net-pci,netdev=net,romfile=")
 # Without udev, systemd would wait for the device of a getty. There is no module for binfmt_misc. The last line saves time.
@@ -41,6 +42,7 @@ parameters="console=$console quiet panic=-1 printk.time=1 no_timer_check net.ifn
     systemd.mask=systemd-binfmt.service
     mitigations=off cryptomgr.notests pci=noacpi rodata=off init_on_alloc=0 systemd.condition-needs-update=0"
 
+unset MALLOC_PERTURB_ # meson sets it, and it slows QEMU
 exec "qemu-system-$machine" "${options[@]}" -m 3G -nodefaults -display none -no-reboot -serial stdio \
     -kernel "$folder/linux" -initrd "$control/initrd.cpio" -append "${parameters//$'\n'/}" \
     -drive "file=$2,format=raw,if=virtio,cache=unsafe" \

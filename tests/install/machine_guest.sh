@@ -2,7 +2,7 @@
 # Its disk is made from $root at the first boot. It has a network if $tap names a device.
 #
 # shellcheck shell=bash disable=SC2154,SC2317,SC2034
-patience=600
+patience=1200
 disk=$work/disk
 control=$work/control
 

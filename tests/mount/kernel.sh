@@ -39,9 +39,8 @@ mount_other btime,allow_idmap,syncfs,inotify
 warns_before 6.6 "btime has no effect"
 warns_before 6.12 "allow_idmap has no effect"
 warns_before 6.18 "sync and syncfs will not save"
-has_birth=true
-[ "$(stat -c %W "$other/cases")" -gt 0 ] || has_birth=false
-if has_linux 6.6; then $has_birth; else ! $has_birth; fi || fail "the birth time is $(stat -c %w "$other/cases")"
+birth=$(stat -c %W "$other/cases")
+if has_linux 6.6; then [ "$birth" -gt 0 ]; else [ "$birth" -eq 0 ]; fi || fail "the birth time is $birth"
 
 echo "events leave the mounts of containers alone"
 python3 "$here/inotify.py" "$mnt" "$other" "$work/pid" "$client" unseen_container early_container
