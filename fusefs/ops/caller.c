@@ -342,16 +342,12 @@ bool caller_path(uint32_t tid, struct caller_path *ret_path)
     return memchr(ret_path->text, '\0', n) != NULL;
 }
 
-bool caller_directory(uint32_t tid, int fd, char ret_path[PATH_MAX])
+bool caller_directory(uint32_t tid, char ret_path[PATH_MAX])
 {
     char link[64];
     ssize_t n;
 
-    if (fd == AT_FDCWD) {
-        (void)snprintf(link, sizeof link, "/proc/%u/cwd", tid);
-    } else {
-        (void)snprintf(link, sizeof link, "/proc/%u/fd/%d", tid, fd);
-    }
+    (void)snprintf(link, sizeof link, "/proc/%u/cwd", tid);
     n = readlink(link, ret_path, PATH_MAX - 1);
     ret_path[n > 0 ? n : 0] = '\0';
     return n > 0;

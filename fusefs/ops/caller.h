@@ -49,9 +49,9 @@ struct caller_path {
  * caller_system_call() does not know the call. */
 bool caller_path(uint32_t tid, struct caller_path *ret_path);
 
-/* Get the path of the thread's descriptor, or of its working directory for
- * AT_FDCWD. Sends no request. Returns false if it is not known. */
-bool caller_directory(uint32_t tid, int fd, char ret_path[PATH_MAX]);
+/* Get the path of the thread's working directory. Sends no request. Returns
+ * false if it is not known. */
+bool caller_directory(uint32_t tid, char ret_path[PATH_MAX]);
 
 #define CALLER_PROGRAM_SIZE 17
 

@@ -77,7 +77,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         entry.cache_ms = 0;
     }
     if (rc == -ENOENT && !fs_is_snapshot(ino) && fs_is_snapdir(client, name) &&
-        snapdir_gives_way(wanted.thread, name)) {
+        snapdir_gives_way(wanted.thread, ino, name)) {
         entry.cache_ms = 0; /* it still exists for other calls */
     } else if (rc == -ENOENT &&
                (fs_is_snapshot(ino) || fs_is_snapdir(client, name))) {

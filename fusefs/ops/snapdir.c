@@ -1,15 +1,33 @@
 #include "fusefs/ops/snapdir.h"
 
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/thread/lock_guard.h"
 #include "common/thread/process.h"
 #include "fusefs/ops/caller.h"
 
+#include "client/ledger/handover_marks.h"
+
+/* An rsync has up to 20 trees to compare with. */
+#define PASSAGES_MAX 256
+
+/* A process has passed through the virtual directory of `parent`. */
+struct passage {
+    uint32_t process;
+    uint64_t started; /* process_start_time() */
+    uint64_t parent;
+} HINT;
+
+static pthread_mutex_t passages_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct passage passages[PASSAGES_MAX] HINT; /* the latest first */
+
 struct lookup {
     uint32_t thread;
+    uint64_t parent;
     const char *name; /* borrowed */
     struct caller_path path;
 };
@@ -151,80 +169,50 @@ static bool is_remote(const char *operand)
     return operand[strcspn(operand, ":/")] == ':';
 }
 
-/* Whether the word is the value of an option such as --compare-dest. */
-static bool is_basis(const char *word, const char *previous)
+/* Whether the process has passed through the directory of the lookup.
+ * `is_passing`: it does so now. */
+static bool has_passed(const struct lookup *lookup,
+                       uint32_t process,
+                       bool is_passing)
 {
-    return strstr(word, "-dest=") != NULL ||
-           (starts_with(previous, "--") && strstr(previous, "-dest") != NULL &&
-            strchr(previous, '=') == NULL);
+    struct passage wanted = { .process = process, .parent = lookup->parent };
+    bool is_found = false;
+    size_t n = 0;
+
+    if (process_start_time((pid_t)process, &wanted.started) != 0) {
+        return false;
+    }
+    LOCK_GUARD(&passages_lock);
+    for (; !is_found && n < PASSAGES_MAX; n++) {
+        is_found = passages[n].process == wanted.process &&
+                   passages[n].started == wanted.started &&
+                   passages[n].parent == wanted.parent;
+    }
+    if (is_found || is_passing) {
+        memmove(passages + 1, passages, (n - 1) * sizeof *passages);
+        passages[0] = wanted;
+    }
+    return is_found;
 }
 
-/* The last component of the first `size` bytes of `path`, without any "." after
- * it. Returns its length, which is 0 if there is none. */
-static size_t last_component(const char *path,
-                             size_t size,
-                             const char **ret_start)
+/* Whether the directory leads the receiving side to a tree that it compares
+ * with, as for --link-dest. It has checked the whole path of each such tree
+ * before it forked. */
+static bool follows_basis(const struct lookup *lookup)
 {
-    size_t length;
-
-    do {
-        while (size > 0 && path[size - 1] == '/') {
-            size--;
-        }
-        for (length = 0; size > 0 && path[size - 1] != '/'; size--) {
-            length++;
-        }
-    } while (length == 1 && path[size] == '.');
-    *ret_start = path + size;
-    return length;
+    return has_passed(lookup,
+                      caller_has_forked_child(lookup->thread)
+                          ? lookup->thread
+                          : caller_parent(lookup->thread),
+                      false);
 }
 
-static bool is_within(const char *path, const char *top)
+static bool works_in_snapshot(const struct lookup *lookup)
 {
-    size_t length = strcmp(top, "/") == 0 ? 0 : strlen(top);
-
-    return strncmp(path, top, length) == 0 &&
-           (path[length] == '\0' || path[length] == '/');
-}
-
-/* Whether the first `size` bytes of `a` end with the last component of `b`. */
-static bool end_alike(const char *a, size_t size, const char *b)
-{
-    const char *in_a;
-    const char *in_b;
-    size_t length = last_component(a, size, &in_a);
-
-    return last_component(b, strlen(b), &in_b) == length &&
-           strncmp(in_a, in_b, length) == 0;
-}
-
-/* Whether the receiver is on its way along `basis`, which has the name, and not
- * in the destination, which is its working directory. */
-static bool follows_basis(const struct lookup *lookup,
-                          const char *basis,
-                          const char *destination)
-{
-    const char *at = find_component(basis, lookup->name);
-    char parent[PATH_MAX];
     char top[PATH_MAX];
-    const char *wanted;
-    size_t size;
 
-    if (strcmp(lookup->path.text, lookup->name) != 0) {
-        return false; /* an older rsync, which passes whole paths */
-    }
-    if (at == NULL ||
-        !caller_directory(lookup->thread, lookup->path.directory, parent) ||
-        !caller_directory(lookup->thread, AT_FDCWD, top) ||
-        !is_within(parent, top)) {
-        return true;
-    }
-    size = (size_t)(at - basis);
-    if ((last_component(basis, size, &wanted) == 0 && basis[0] != '/') ||
-        (strcmp(parent, top) == 0 && end_alike(basis, size, destination))) {
-        return strcmp(parent, top) == 0;
-    }
-    return end_alike(basis, size, parent);
+    return caller_directory(lookup->thread, top) &&
+           find_component(top, lookup->name) != NULL;
 }
 
 /* Whether the receiver has yet to enter a destination that lies in a snapshot,
@@ -232,31 +220,16 @@ static bool follows_basis(const struct lookup *lookup,
 static bool follows_destination(const struct lookup *lookup,
                                 const char *destination)
 {
-    char top[PATH_MAX];
-
     return find_component(destination, lookup->name) != NULL &&
-           !(caller_directory(lookup->thread, AT_FDCWD, top) &&
-             find_component(top, lookup->name) != NULL);
+           !works_in_snapshot(lookup);
 }
 
-/* Whether the lookup is in a directory outside the destination, which is the
- * receiver's working directory. A symbolic link may have led there. */
-static bool is_elsewhere(const struct lookup *lookup)
-{
-    char parent[PATH_MAX];
-    char top[PATH_MAX];
-
-    return caller_directory(lookup->thread, lookup->path.directory, parent) &&
-           caller_directory(lookup->thread, AT_FDCWD, top) &&
-           !is_within(parent, top);
-}
-
-static bool is_rsync(uint32_t thread)
+static bool runs(uint32_t thread, const char *wanted)
 {
     char program[CALLER_PROGRAM_SIZE];
 
     caller_program(thread, program);
-    return strcmp(program, "rsync") == 0;
+    return strcmp(program, wanted) == 0;
 }
 
 /* The receiving side forks once it has entered the destination. If
@@ -268,7 +241,7 @@ static bool is_receiving(uint32_t thread, bool began_forked)
            (caller_is_forked(thread) &&
             (!began_forked ||
              (caller_is_forked(caller_parent(thread)) &&
-              is_rsync(caller_parent(caller_parent(thread))))));
+              runs(caller_parent(caller_parent(thread)), "rsync"))));
 }
 
 static bool has_option(const struct words *words, const char *option)
@@ -316,26 +289,20 @@ static bool rsync_reads(const struct lookup *lookup, const struct words *words)
     bool names_source = false;
     bool is_server = has_option(words, "--server");
     bool may_receive = is_server;
-    bool has_basis = false;
 
     if (has_option(words, "--daemon")) {
         return !is_receiving(lookup->thread, !is_server) ||
-               is_elsewhere(lookup);
+               follows_basis(lookup);
     }
     FOR_EACH_ARGUMENT(word, words)
     {
         bool has_name = find_component(word, lookup->name) != NULL;
         bool is_source =
             word != destination && is_operand(word, previous, valued);
-        const char *value = word[0] == '-' ? strchr(word, '=') : NULL;
 
-        if (strcmp(word, "--sender") == 0 ||
-            (has_name && is_basis(word, previous) &&
-             follows_basis(lookup, value != NULL ? value + 1 : word,
-                           destination))) {
+        if (strcmp(word, "--sender") == 0) {
             return true;
         }
-        has_basis |= is_basis(word, previous);
         may_receive |= is_source && is_remote(word);
         names_source |= is_source && has_name && !is_remote(word);
         previous = word;
@@ -346,7 +313,49 @@ static bool rsync_reads(const struct lookup *lookup, const struct words *words)
     return !may_make_name(lookup, words, destination) &&
            (follows_destination(lookup, destination) ||
             !is_receiving(lookup->thread, !may_receive) ||
-            (has_basis && is_elsewhere(lookup)));
+            follows_basis(lookup));
+}
+
+/* Whether the operand has the name, unless the component before that shows
+ * that it is in another directory than the lookup's. */
+static bool may_name_it(const struct lookup *lookup, const char *operand)
+{
+    const char *at = find_component(operand, lookup->name);
+    const char *found = find_component(lookup->path.text, lookup->name);
+    size_t length;
+
+    if (at == NULL || at == operand || at[-1] != '/') {
+        return at != NULL;
+    }
+    for (length = 1; at - length > operand && *(at - length - 1) != '/';) {
+        length++;
+    }
+    return strspn(at - length, "./") >= length ||
+           memchr(at - length, ':', length) != NULL ||
+           memchr(at - length, '=', length) != NULL ||
+           ((size_t)(found - lookup->path.text) >= length &&
+            memcmp(found - length, at - length, length) == 0);
+}
+
+/* rclone passes whole paths, and checks only the directory that it needs. So it
+ * reads a snapshot only if its working directory or an operand has the name. */
+static bool rclone_reads(const struct lookup *lookup, const struct words *words)
+{
+    static const char *const valued[] = { NULL };
+    static const char *const copiers[] = { "copy",   "copyto", "move",
+                                           "moveto", "sync",   NULL };
+    const char *destination = find_destination(words, valued);
+    bool is_copy = false;
+
+    FOR_EACH_ARGUMENT(word, words)
+    {
+        is_copy |= is_one_of(word, copiers);
+        if (may_name_it(lookup, word) &&
+            !(word == destination && ends_with_name(word, lookup->name))) {
+            return true;
+        }
+    }
+    return !is_copy || works_in_snapshot(lookup);
 }
 
 static bool checks_destination(const struct lookup *lookup)
@@ -361,20 +370,36 @@ static bool checks_destination(const struct lookup *lookup)
     if (is_one_of(program, coreutils)) {
         checks = read_words(lookup->thread, &words) &&
                  !coreutils_reads(&words, &lookup->path);
+    } else if (strcmp(program, "rsync") == 0) {
+        checks =
+            read_words(lookup->thread, &words) && !rsync_reads(lookup, &words);
+    } else if (strcmp(program, "rclone") == 0) {
+        checks =
+            read_words(lookup->thread, &words) && !rclone_reads(lookup, &words);
+    } else if (strcmp(program, "git") == 0) {
+        /* It makes other paths absolute before it examines their parts. */
+        checks = lookup->path.text[0] != '/';
     } else {
-        checks = strcmp(program, "rsync") == 0 &&
-                 read_words(lookup->thread, &words) &&
-                 !rsync_reads(lookup, &words);
+        checks = strcmp(program, "unzip") == 0;
     }
     free(words.text);
     return checks;
 }
 
-bool snapdir_gives_way(uint32_t thread, const char *name)
+bool snapdir_gives_way(uint32_t thread, uint64_t parent, const char *name)
 {
-    struct lookup lookup = { .thread = thread, .name = name };
+    struct lookup lookup = { .thread = thread, .parent = parent, .name = name };
 
-    return caller_path(thread, &lookup.path) &&
-           ends_with_name(lookup.path.text, name) &&
-           (lookup.path.is_created || checks_destination(&lookup));
+    if (!caller_path(thread, &lookup.path)) {
+        return false;
+    }
+    if (ends_with_name(lookup.path.text, name)) {
+        return lookup.path.is_created || checks_destination(&lookup);
+    }
+    if (runs(thread, "rsync") && !caller_has_forked_child(thread)) {
+        (void)has_passed(&lookup, thread, true);
+    }
+    return find_component(lookup.path.text, name) != NULL &&
+           ((lookup.path.is_created && runs(thread, "tar")) ||
+            (runs(thread, "rclone") && checks_destination(&lookup)));
 }

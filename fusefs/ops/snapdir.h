@@ -6,7 +6,9 @@
  * the virtual directory for an earlier copy. So the name does not exist
  *
  * - for a system call that is about to create it, in any program, and
- * - for cp, mv, ln, install and rsync, where it ends the path of a destination.
+ * - for cp, mv, ln, install, rsync, rclone, unzip and git, where it ends the
+ *   path of a destination. For rclone, and for what tar creates, it may be
+ * anywhere in that path.
  *
  * Both depend on what /proc shows of the calling thread. Thread-safe. */
 #pragma once
@@ -14,5 +16,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* `thread` waits for the lookup of `name`, which has no real entry. */
-bool snapdir_gives_way(uint32_t thread, const char *name);
+/* `thread` waits for the lookup of `name`, which has no real entry in the
+ * directory `parent`. */
+bool snapdir_gives_way(uint32_t thread, uint64_t parent, const char *name);

@@ -21,6 +21,9 @@ copiers=(
     'rsync -a $from/ . --exclude none' 'rsync -a --link-dest=$mnt/.snapshots/old/$n $from/ .'
     'rsync -a --compare-dest ../.snapshots/old $from/ $PWD'
     'rsync -a --delete-before -e $work/daemon $from/ host::all/$n/'
+    'rclone copy -l --config= $from .' 'unzip -q $from.zip' 'git --git-dir=$from.git --work-tree=. checkout-index -a'
+    'rsync -a --backup --backup-dir=../$n.backup --link-dest=../.snapshots/old $from/ .'
+    '(cd $from && find .snapshots ! -type d | tar -cf - -T -) | tar -xf -'
     'tar -C $from -cf - . | tar -xf -' 'cp -a $from $work/spare && mv $work/spare/.snapshots . && rmdir $work/spare'
 )
 # These copy the snapshot's file to somewhere below $to.
@@ -42,6 +45,12 @@ readers=(
     'rsync -a -e $work/daemon host::all/$n/.snapshots $to' 'rsync -cn -e $work/shell host:$PWD/file latest/ && cp file $to'
     'rsync -a -e $work/shell --exclude-from=.snapshots/old/file host:$PWD/file $to'
     'echo latest/file | rsync -a -b --suffix .10:00 --files-from=- . $to'
+    'rm file && rsync -a --size-only -e $work/daemon --copy-dest=.snapshots/old $work/decoy/file host::all/$n/ && cp file $to'
+    'rm file && rsync -a --size-only --copy-dest=latest $work/decoy/file ./ && cp file $to'
+    'rm file && rsync -a --size-only -e $work/shell --copy-dest=latest host:$work/decoy/file ./ && cp file $to'
+    'mkdir sub && rm file && rsync -a --size-only --copy-dest=sub/../.snapshots/old $work/decoy/file ./ && cp file $to'
+    'rclone copy --config= .snapshots $to' 'rclone cat --config= .snapshots >$to/file'
+    'git init -q $to/git && git -C $PWD/.snapshots/old --git-dir=$to/git/.git --work-tree=. add file && cp file $to'
     '(cd .snapshots/old && rsync -a . $to)' 'ln -s .snapshots/old link && rsync -a link/ $to'
     'ls -ld .snapshots && rsync .snapshots && cat "$(realpath .snapshots/old/file)" >$to/file'
 )
@@ -60,9 +69,14 @@ chmod +x "$work"/{shell,daemon}
 mkdir -p "$work"/{directory/.snapshots/old,file,symlink,decoy}
 echo new | tee "$work"/{directory/.snapshots/old/other,file/.snapshots,decoy/file} >/dev/null
 ln -s nowhere "$work/symlink/.snapshots"
+for from in "$work"/{directory,file,symlink}; do
+    git init -q --bare "$from.git"
+    git -C "$from" --git-dir="$from.git" --work-tree=. add .
+    git --git-dir="$from.git" archive -o "$from.zip" "$(git --git-dir="$from.git" write-tree)"
+done
 
 up_and_mount
-for i in $(seq $((${#makers[@]} + 3 * ${#copiers[@]} + 1))); do
+for i in $(seq $((${#makers[@]} + 3 * ${#copiers[@]} + 2))); do
     mkdir "$mnt/$i"
     echo old >"$mnt/$i/file"
 done
@@ -79,6 +93,11 @@ for from in "$work"/{directory,file,symlink}; do
         eval "$command" && diff -r --no-dereference "$from/.snapshots" .snapshots || fail "$command, from $from"
     done
 done
+
+enter_next
+rclone copy --config= "$work/directory/.snapshots" .snapshots || fail "rclone, from the name to the name"
+rm -r .snapshots
+touch .snapshots
 
 echo "the snapshot is in the parent's directory, and returns with the name"
 [ "$(cat "../.snapshots/old/$n/file")" = old ] || fail "the parent does not lead to the snapshot"
