@@ -65,6 +65,8 @@ def exact_copy(rng):
 
 def any_copy(rng):
     rsync_options = some(rng, RSYNC_OPTIONS)
+    if {"--inplace", "--append-verify"} & {*rsync_options.split()} and "--backup" in rsync_options:
+        rsync_options += " -H"  # Or rsync races with itself for the backup of a second name.
     return rng.choice([
         rsync(f"-a {rsync_options}"),
         rsync(f"{rng.choice(['-a', '-r', '-rlt', '-rlpD'])} {rsync_options}"),
