@@ -1,21 +1,49 @@
 #include "common/buf.h"
 
+#include <assert.h>
 #include <malloc.h>
 #include <stdlib.h>
 
+#define ALIGNMENT 64u
+
+/* aligned_alloc(3) returns the slivers around each block to the heap, where
+ * small allocations take them. The freed block is then too short for the next
+ * request of its size, and a stream of writes triples the heap. So this aligns
+ * by itself, and notes the distance in the byte before the data. */
+static uint8_t *allocate_data(size_t size)
+{
+    uint8_t *start;
+    size_t skipped;
+
+    if (size > SIZE_MAX - 2 * (size_t)ALIGNMENT) {
+        return NULL;
+    }
+    start = malloc((size + 2 * (size_t)ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT);
+    if (start == NULL) {
+        return NULL;
+    }
+    skipped = ALIGNMENT - (uintptr_t)start % ALIGNMENT;
+    start[skipped - 1] = (uint8_t)skipped;
+    return start + skipped;
+}
+
+void buf_free_data(uint8_t *data)
+{
+    if (data != NULL) {
+        assert(data[-1] > 0 && data[-1] <= ALIGNMENT);
+        free(data - data[-1]);
+    }
+}
+
 struct buf *buf_new(size_t size)
 {
-    struct buf *buf;
+    struct buf *buf = calloc(1, sizeof *buf);
 
-    if (size > SIZE_MAX - 63) {
-        return NULL; /* would wrap when rounded up */
-    }
-    buf = calloc(1, sizeof *buf);
     if (buf == NULL) {
         return NULL;
     }
-    buf->data = aligned_alloc(64, (size + 63) & ~(size_t)63);
-    if (buf->data == NULL && size > 0) {
+    buf->data = allocate_data(size);
+    if (buf->data == NULL) {
         free(buf);
         return NULL;
     }
@@ -39,7 +67,7 @@ void buf_unref(struct buf *buf)
     if (buf->on_free != NULL) {
         buf->on_free(buf, buf->context);
     }
-    free(buf->data);
+    buf_free_data(buf->data);
     free(buf);
 }
 

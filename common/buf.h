@@ -29,6 +29,10 @@ struct buf *buf_ref(struct buf *buf);
 /* Drop a reference; NULL is allowed. */
 void buf_unref(struct buf *buf);
 
+/* Free the `data` of a buffer, for a caller that has taken or replaces it. NULL
+ * is allowed. */
+void buf_free_data(uint8_t *data);
+
 /* Tune malloc for large messages: keep freed memory, two arenas. Call first
  * thing in main(), before any thread: glibc's defaults cost ten times the CPU
  * on bulk data. */

@@ -74,7 +74,7 @@ static void unref_and_unlock(struct write_memory *memory)
         return;
     }
     for (size_t i = 0; i < memory->n_free; i++) {
-        free(memory->free_list[i].iov_base);
+        buf_free_data(memory->free_list[i].iov_base);
     }
     (void)pthread_cond_destroy(&memory->changed);
     (void)pthread_mutex_destroy(&memory->lock);
@@ -126,7 +126,7 @@ static uint8_t *recycle_locked(struct write_memory *memory, size_t size)
         if (last.iov_len == size) {
             return last.iov_base;
         }
-        free(last.iov_base);
+        buf_free_data(last.iov_base);
     }
     return NULL;
 }
@@ -176,12 +176,12 @@ int write_memory_take(struct write_memory *memory,
     if (buf == NULL) {
         (void)pthread_mutex_lock(&memory->lock);
         memory->used -= size;
-        free(recycled);
+        buf_free_data(recycled);
         unref_and_unlock(memory);
         return -ENOMEM;
     }
     if (recycled != NULL) {
-        free(buf->data);
+        buf_free_data(buf->data);
         buf->data = recycled;
         buf->size = size;
     } else {

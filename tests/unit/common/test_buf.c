@@ -1,5 +1,7 @@
+#include <malloc.h>
 #include <pthread.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <check.h>
@@ -87,6 +89,35 @@ START_TEST(threads_may_share)
 }
 END_TEST
 
+/* Small allocations that stay, as those of files do, must not keep the heap
+ * from reusing a buffer's memory. */
+START_TEST(freed_buffers_are_reused)
+{
+    enum {
+        N = 200,
+        SIZE = 100000
+    };
+    struct buf *bufs[2] = { NULL, NULL };
+    void *small[N][3];
+    size_t before = mallinfo2().arena;
+
+    for (size_t i = 0; i < N; i++) {
+        buf_unref(bufs[i % 2]);
+        bufs[i % 2] = buf_new(SIZE);
+        ck_assert_ptr_nonnull(bufs[i % 2]);
+        for (size_t j = 0; j < 3; j++) {
+            small[i][j] = malloc(24 + 16 * j);
+        }
+    }
+    ck_assert_uint_le(mallinfo2().arena, before + (size_t)10 * SIZE);
+    for (size_t i = 0; i < (size_t)N * 3; i++) {
+        free(small[i / 3][i % 3]);
+    }
+    buf_unref(bufs[0]);
+    buf_unref(bufs[1]);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("buf");
@@ -96,6 +127,7 @@ int main(void)
     tcase_add_test(tcase, memory_is_aligned_and_all_of_it_usable);
     tcase_add_test(tcase, a_size_that_would_wrap_is_out_of_memory);
     tcase_add_test(tcase, threads_may_share);
+    tcase_add_test(tcase, freed_buffers_are_reused);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
