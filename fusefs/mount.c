@@ -26,6 +26,7 @@
 #include "fusefs/ops/inflight.h"
 #include "fusefs/ops/intake.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/writebacks.h"
 #include "fusefs/respawn.h"
 
 /* A worker serves one request and may wait for the cluster. There must always
@@ -417,6 +418,7 @@ int mount_open_channel(struct mount *mount)
     (void)fcntl(device, F_SETFL, 0); /* blocking */
     rc = rc != 0 ? rc : watch_callers(mount);
     rc = rc != 0 ? rc : intake_new(mount->ledger, &channel->intake);
+    rc = rc != 0 ? rc : ops_order_writebacks(&mount->ops, device);
     return rc != 0
                ? rc
                : fuse_session_custom_io(mount->ops.session, &device_io, device);
@@ -470,7 +472,7 @@ static int attach(struct mount *mount, struct errmsg *msg)
              : mount_on_directory(mount);
     mount->is_attached = rc == 0;
     rc = rc != 0 ? rc : mount_open_channel(mount);
-    rc = rc != 0 ? rc : ops_attach_cache(&mount->ops);
+    rc = rc != 0 ? rc : ops_attach_cache(&mount->ops, mount_device(mount));
     (void)pthread_mutex_unlock(&mount->lock);
     if (rc == 0) {
         mount_start_guard(mount);
@@ -505,6 +507,8 @@ static void detach(struct mount *mount)
     if (mount->ops.session != NULL) {
         fs_cache_detach(mount->ops.client);
         guard_stop(mount->guard);
+        writebacks_free(mount->ops.channel.writebacks);
+        mount->ops.channel.writebacks = NULL;
         inflight_free(mount->ops.channel.inflight);
         mount->ops.channel.inflight = NULL;
         intake_free(mount->ops.channel.intake);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <pthread.h>
+#include <sys/sysmacros.h>
 
 #include "common/metrics_http.h"
 #include "fusefs/echo/echo.h"
@@ -37,6 +38,14 @@ struct mount {
     Gabion__SavedMount *saved;  /* in `inherited`; may be NULL */
     bool has_refused TRANSIENT; /* see crash_refuse_requests() */
 };
+
+/* The st_dev of the mount's files; 0 if it is not known. */
+static inline dev_t mount_device(const struct mount *mount)
+{
+    return mount->own.id != 0
+               ? makedev(mount->own.device_major, mount->own.device_minor)
+               : 0;
+}
 
 static inline bool mount_follows_crash(const struct mount *mount)
 {

@@ -121,7 +121,7 @@ static int open_session(struct mount *mount, struct errmsg *msg)
 /* No other process has the state any more, so a failure is a crash. */
 static void resume(struct mount *mount, const Gabion__SavedMount *saved)
 {
-    int rc = ops_attach_cache(&mount->ops);
+    int rc = ops_attach_cache(&mount->ops, mount_device(mount));
 
     rc = rc != 0 ? rc : fs_resume(mount->ops.client, saved);
     if (rc != 0) {

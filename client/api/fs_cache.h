@@ -23,6 +23,7 @@ struct fs_cache_hooks {
      * for any request. Errors: any, if that is not supported */
     int (*prune)(void *context, const uint64_t *inos, size_t n);
     void *context; /* borrowed until fs_cache_detach() */
+    dev_t device;  /* the st_dev of the cache's files; 0: not known */
 } REBUILT;
 
 /* Register the cache, before any inode is looked up.
@@ -118,6 +119,11 @@ void fs_cache_stat(struct client *client,
                    uint64_t ino,
                    fs_attr_cb *done,
                    void *context);
+
+/* Whether the file is open with O_RDWR, which a shared mapping needs to change
+ * it. The kernel keeps such a handle until it has written the pages back. 0:
+ * any file. */
+bool fs_cache_may_be_mapped(struct client *client, uint64_t ino);
 
 /* Whether a mapping may have put data into what fs_seek() has reported as a
  * hole at `offset`. The result then holds only after fs_cache_write_mapped().

@@ -227,7 +227,7 @@ void fs_cache_stat(struct client *client,
         inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
     } else if (!must_write_mapped(&result, thread)) {
         finish_getattr(&result);
-    } else if (inode_stores_may_be_direct(result.inode,
+    } else if (inode_stores_may_be_direct(result.inode, client->cache.device,
                                           fs_st_ino(client, ino))) {
         result.may_have_blocks = true;
         finish_getattr(&result);

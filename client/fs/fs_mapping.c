@@ -117,6 +117,20 @@ void fs_cache_write_mapped(struct client *client,
     inode_put(inode);
 }
 
+bool fs_cache_may_be_mapped(struct client *client, uint64_t ino)
+{
+    struct inode *inode;
+    bool may_be_mapped;
+
+    if (ino == 0) {
+        return inode_pages_may_any_be_mapped(client->inodes);
+    }
+    inode = inode_find(client->inodes, ino);
+    may_be_mapped = inode != NULL && inode_pages_may_be_mapped(inode);
+    inode_put(inode);
+    return may_be_mapped;
+}
+
 bool fs_cache_may_be_dirty(struct fs_file *file, uint64_t offset)
 {
     Gabion__Attr attr;
@@ -135,7 +149,7 @@ bool fs_cache_may_be_filling(struct fs_file *file, uint64_t *ret_size)
 
     fs_attr_overlay(file->inode, &attr);
     *ret_size = attr.size;
-    return inode_stores_may_be_direct(file->inode,
+    return inode_stores_may_be_direct(file->inode, file->client->cache.device,
                                       fs_st_ino(file->client, attr.ino));
 }
 

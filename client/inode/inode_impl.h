@@ -35,7 +35,7 @@ struct inode_stores {
     unsigned n_threads;
     unsigned n_checks;
     bool is_mapped; /* the result of the last check */
-    bool has_direct_io;
+    bool may_be_direct;
 } HINT;
 
 /* The state of a file in the kernel's page cache: see inode_pages.h. */
@@ -209,6 +209,7 @@ struct inode_table {
     int64_t busy_since_ns HINT;     /* the ctime from which that applies */
     struct worker *watcher REBUILT; /* see inode_table_watch_recalls() */
     struct pages_worker *pages_worker REBUILT; /* owned, or NULL */
+    size_t n_read_write REBUILT; /* the sum of those of the inodes' pages */
 };
 
 /* inode.c -------------------------------------------------------------------

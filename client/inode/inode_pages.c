@@ -146,6 +146,7 @@ void inode_pages_open(struct inode *inode, bool is_read_write)
     LOCK_GUARD(&inode->table->lock);
     inode->pages.was_opened = true;
     inode->pages.n_read_write += is_read_write;
+    inode->table->n_read_write += is_read_write;
     watch_locked(inode);
 }
 
@@ -154,6 +155,7 @@ void inode_pages_close(struct inode *inode, bool is_read_write)
     LOCK_GUARD(&inode->table->lock);
     assert(!is_read_write || inode->pages.n_read_write > 0);
     inode->pages.n_read_write -= is_read_write;
+    inode->table->n_read_write -= is_read_write;
     if (inode->pages.n_read_write == 0) {
         inode->pages.stores = (struct inode_stores){ .n_threads = 0 };
     }
@@ -240,6 +242,18 @@ void inode_pages_mark_stale(struct inode *inode, uint64_t offset)
     LOCK_GUARD(&inode->table->lock);
     mark_locked(&inode->pages, offset);
     inode->pages.resized_version = 0; /* no earlier resize has dropped them */
+}
+
+bool inode_pages_may_be_mapped(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return inode->pages.n_read_write > 0;
+}
+
+bool inode_pages_may_any_be_mapped(struct inode_table *table)
+{
+    LOCK_GUARD(&table->lock);
+    return table->n_read_write > 0;
 }
 
 bool inode_pages_mark_mapped(struct inode *inode)

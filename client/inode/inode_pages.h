@@ -89,6 +89,10 @@ bool inode_pages_check(struct inode *inode, uint64_t data_version);
 /* The pages from `offset` on are stale, whatever the data version is. */
 void inode_pages_mark_stale(struct inode *inode, uint64_t offset);
 
+/* Whether a handle allows a shared writable mapping. */
+bool inode_pages_may_be_mapped(struct inode *inode);
+bool inode_pages_may_any_be_mapped(struct inode_table *table);
+
 /* If a mapping may have dirtied pages, let the next inode_pages_sync() write
  * them back. Returns whether one may have. */
 bool inode_pages_mark_mapped(struct inode *inode);

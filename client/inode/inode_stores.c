@@ -43,6 +43,7 @@ void inode_stores_note_thread(struct inode *inode, uint32_t thread)
 
     LOCK_GUARD(&inode->table->lock);
     if (inode->pages.n_read_write > 0 && !has_thread(stores, thread)) {
+        stores->may_be_direct |= thread == 0;
         memmove(stores->threads + 1, stores->threads,
                 sizeof stores->threads - sizeof stores->threads[0]);
         stores->threads[0] = thread;
@@ -80,21 +81,16 @@ static struct process_set find_users(const struct inode_stores *stores)
     return users;
 }
 
-/* If /proc shows none of the users, only their own calls keep the cache. */
-static bool is_mapped(const struct inode_stores *stores,
-                      uint32_t caller,
-                      uint64_t st_ino)
+static bool is_mapped(const struct inode_stores *stores, uint64_t st_ino)
 {
     struct process_set users = find_users(stores);
-    bool is_any_visible = false;
     bool is_found = false;
 
     for (size_t i = 0; i < users.n && !is_found; i++) {
-        is_any_visible |=
-            process_find_stores(users.threads[i], st_ino, &is_found);
+        is_found = process_has_stores(users.threads[i], st_ino);
     }
     process_set_free(&users);
-    return is_found || (!is_any_visible && !has_thread(stores, caller));
+    return is_found;
 }
 
 bool inode_stores_are_likely(struct inode *inode,
@@ -115,7 +111,7 @@ bool inode_stores_are_likely(struct inode *inode,
          has_thread(&copy, thread))) {
         return false;
     }
-    copy.is_mapped = is_mapped(&copy, thread, st_ino);
+    copy.is_mapped = is_mapped(&copy, st_ino);
     LOCK_GUARD(&inode->table->lock);
     stores->is_mapped = copy.is_mapped;
     stores->n_checks +=
@@ -127,7 +123,19 @@ bool inode_stores_are_likely(struct inode *inode,
     return copy.is_mapped;
 }
 
-bool inode_stores_may_be_direct(struct inode *inode, uint64_t st_ino)
+static bool may_read_directly(pid_t thread, uint64_t st_ino)
+{
+    struct process_maps maps = process_maps_read(thread);
+    bool may = maps.is_hidden || (process_maps_has(&maps, st_ino) &&
+                                  process_has_direct_io(thread));
+
+    process_maps_free(&maps);
+    return may;
+}
+
+bool inode_stores_may_be_direct(struct inode *inode,
+                                dev_t st_dev,
+                                uint64_t st_ino)
 {
     struct inode_stores *stores = &inode->pages.stores;
     int64_t began_ns = clock_mono_ns();
@@ -137,28 +145,24 @@ bool inode_stores_may_be_direct(struct inode *inode, uint64_t st_ino)
     (void)pthread_mutex_lock(&inode->table->lock);
     copy = *stores;
     (void)pthread_mutex_unlock(&inode->table->lock);
-    if (copy.has_direct_io) {
+    if (copy.may_be_direct) {
         return true;
     }
     users = find_users(&copy);
     if (began_ns >= copy.next_search_ns) {
-        process_set_add_mappers(&users, st_ino);
+        process_set_add_mappers(&users, st_dev, st_ino);
         copy.next_search_ns =
             MAX(copy.next_search_ns, began_ns - SEARCH_BURST_NS) +
             SEARCH_SHARE * (clock_mono_ns() - began_ns);
     }
-    for (size_t i = 0; i < users.n && !copy.has_direct_io; i++) {
-        struct process_maps maps = process_maps_read(users.threads[i]);
-
-        copy.has_direct_io = process_maps_has(&maps, st_ino) &&
-                             process_has_direct_io(users.threads[i]);
-        process_maps_free(&maps);
+    for (size_t i = 0; i < users.n && !copy.may_be_direct; i++) {
+        copy.may_be_direct = may_read_directly(users.threads[i], st_ino);
     }
     process_set_free(&users);
     LOCK_GUARD(&inode->table->lock);
     if (inode->pages.n_read_write > 0) {
-        stores->has_direct_io |= copy.has_direct_io;
+        stores->may_be_direct |= copy.may_be_direct;
         stores->next_search_ns = copy.next_search_ns;
     }
-    return copy.has_direct_io;
+    return copy.may_be_direct;
 }

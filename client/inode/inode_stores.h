@@ -12,6 +12,8 @@
  * data, and for the times of stat(2) only if they are likely. Thread-safe. */
 #pragma once
 
+#include <sys/types.h>
+
 #include "client/inode/inode.h"
 
 /* The thread has opened the file, or has filled pages of it. 0: a thread that
@@ -34,6 +36,9 @@ bool inode_stores_are_likely(struct inode *inode,
 bool inode_stores_were_likely(struct inode *inode);
 
 /* Whether direct I/O may be filling mapped pages, because /proc has shown a
- * process with a mapping and an O_DIRECT descriptor. Dropping such a page would
- * lose what arrives in it. May read /proc. */
-bool inode_stores_may_be_direct(struct inode *inode, uint64_t st_ino);
+ * process with a mapping and an O_DIRECT descriptor, or hides a user of the
+ * file. Dropping such a page would lose what arrives in it. `st_dev` may be 0
+ * if it is not known. May read /proc. */
+bool inode_stores_may_be_direct(struct inode *inode,
+                                dev_t st_dev,
+                                uint64_t st_ino);

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "common/array.h"
@@ -74,6 +75,7 @@ int process_start_time(pid_t process, uint64_t *ret_ticks)
 }
 
 struct mapping {
+    dev_t device;
     uint64_t number;
     bool is_shared;
     bool is_writable;
@@ -83,13 +85,20 @@ struct mapping {
 static bool parse_mapping(const char *line, struct mapping *ret_mapping)
 {
     char permissions[5] = "";
+    char high[9] = "";
+    char low[9] = "";
     char number[21] = "";
-    int n = sscanf(line, "%*s %4s %*s %*s %20s", permissions, number);
+    int n = sscanf(line, "%*s %4s %*s %8[^:]:%8s %20s", permissions, high, low,
+                   number);
 
-    *ret_mapping = (struct mapping){ .number = strtoull(number, NULL, 10),
-                                     .is_shared = permissions[3] == 's',
-                                     .is_writable = permissions[1] == 'w' };
-    return n == 2;
+    *ret_mapping = (struct mapping){
+        .device = makedev((unsigned)strtoul(high, NULL, 16),
+                          (unsigned)strtoul(low, NULL, 16)),
+        .number = strtoull(number, NULL, 10),
+        .is_shared = permissions[3] == 's',
+        .is_writable = permissions[1] == 'w',
+    };
+    return n == 4;
 }
 
 static bool read_mapping(FILE *file, struct mapping *ret_mapping)
@@ -107,6 +116,7 @@ struct process_maps process_maps_read(pid_t thread)
     struct mapping mapping;
 
     if (file == NULL) {
+        maps.is_hidden = errno == EACCES || thread == 0 || !is_proc_ours();
         return maps;
     }
     while (read_mapping(file, &mapping)) {
@@ -156,29 +166,25 @@ static bool has_dirty_pages(pid_t thread, uint64_t number)
     return is_dirty;
 }
 
-bool process_find_stores(pid_t thread, uint64_t number, bool *ret_is_found)
+bool process_has_stores(pid_t thread, uint64_t number)
 {
     FILE *file = process_open(thread, "maps");
     struct mapping mapping;
-    bool has_any = false; /* a zombie has none */
     bool is_mapped = false;
+    bool is_writable = false;
 
-    *ret_is_found = false;
     if (file == NULL) {
         return false;
     }
-    while (!*ret_is_found && read_mapping(file, &mapping)) {
-        has_any = true;
+    while (!is_writable && read_mapping(file, &mapping)) {
         if (mapping.is_shared && mapping.number == number) {
             is_mapped = true;
-            *ret_is_found = mapping.is_writable;
+            is_writable = mapping.is_writable;
         }
     }
     (void)fclose(file);
-    if (is_mapped && !*ret_is_found) { /* mprotect(2) may have followed them */
-        *ret_is_found = has_dirty_pages(thread, number);
-    }
-    return has_any;
+    /* mprotect(2) may have followed the stores. */
+    return is_writable || (is_mapped && has_dirty_pages(thread, number));
 }
 
 void process_maps_free(struct process_maps *maps)
@@ -292,7 +298,51 @@ void process_set_add_family(struct process_set *set, pid_t thread)
     }
 }
 
-void process_set_add_mappers(struct process_set *set, uint64_t number)
+static bool is_overlay(pid_t thread, dev_t device)
+{
+    FILE *file = process_open(thread, "mountinfo");
+    bool is_found = false;
+    char *line = NULL;
+    size_t capacity = 0;
+    char wanted[32];
+    char shown[32];
+
+    if (file == NULL) {
+        return false;
+    }
+    (void)snprintf(wanted, sizeof wanted, "%u:%u", major(device),
+                   minor(device));
+    while (!is_found && getline(&line, &capacity, file) > 0) {
+        is_found = sscanf(line, "%*s %*s %31s", shown) == 1 &&
+                   strcmp(shown, wanted) == 0 &&
+                   strstr(line, " - overlay ") != NULL;
+    }
+    free(line);
+    (void)fclose(file);
+    return is_found;
+}
+
+static bool has_mapped(pid_t process, dev_t device, uint64_t number)
+{
+    FILE *file = process_open(process, "maps");
+    struct mapping mapping;
+    bool is_found = false;
+
+    if (file == NULL) {
+        return false;
+    }
+    while (!is_found && read_mapping(file, &mapping)) {
+        is_found = mapping.is_shared && mapping.number == number &&
+                   (device == 0 || mapping.device == device ||
+                    is_overlay(process, mapping.device));
+    }
+    (void)fclose(file);
+    return is_found;
+}
+
+void process_set_add_mappers(struct process_set *set,
+                             dev_t device,
+                             uint64_t number)
 {
     DIR *directory = opendir("/proc");
     const struct dirent *entry;
@@ -302,12 +352,10 @@ void process_set_add_mappers(struct process_set *set, uint64_t number)
     }
     while ((entry = next_entry(directory)) != NULL) {
         pid_t process = (pid_t)strtol(entry->d_name, NULL, 10);
-        struct process_maps maps = process_maps_read(process);
 
-        if (process_maps_has(&maps, number)) {
+        if (has_mapped(process, device, number)) {
             add_thread(set, process);
         }
-        process_maps_free(&maps);
     }
     (void)closedir(directory);
 }

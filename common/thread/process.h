@@ -24,17 +24,17 @@ int process_start_time(pid_t process, uint64_t *ret_ticks);
 struct process_maps {
     uint64_t *numbers; /* owned: their st_ino, on any filesystem */
     size_t n;
+    bool is_hidden; /* the thread is not visible or may not be traced */
 };
 
-/* The result is empty if the thread is not visible or may not be traced. */
 struct process_maps process_maps_read(pid_t thread);
 bool process_maps_has(const struct process_maps *maps, uint64_t number);
 void process_maps_free(struct process_maps *maps);
 
-/* Find out whether the thread's process may have stored to a file with this
- * st_ino: it has a shared mapping that is writable, or that has dirty pages.
- * Returns false if the thread is not visible or may not be traced. */
-bool process_find_stores(pid_t thread, uint64_t number, bool *ret_is_found);
+/* Whether the thread's process may have stored to a file with this st_ino: it
+ * has a shared mapping that is writable, or that has dirty pages. False if the
+ * thread is not visible or may not be traced. */
+bool process_has_stores(pid_t thread, uint64_t number);
 
 /* A set of threads. It leaves out what there is no memory for. */
 struct process_set {
@@ -45,8 +45,11 @@ struct process_set {
 /* Add the thread, and the descendants of it and of its main thread. */
 void process_set_add_family(struct process_set *set, pid_t thread);
 
-/* Add all processes that have a shared mapping of a file with this st_ino. */
-void process_set_add_mappers(struct process_set *set, uint64_t number);
+/* Add all processes that have a shared mapping of a file with this st_dev and
+ * st_ino. Any device counts if `device` is 0, and that of an overlay always. */
+void process_set_add_mappers(struct process_set *set,
+                             dev_t device,
+                             uint64_t number);
 
 void process_set_free(struct process_set *set);
 

@@ -18,6 +18,7 @@
 #include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/inflight.h"
 #include "fusefs/ops/intake.h"
+#include "fusefs/ops/writebacks.h"
 
 /* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
 #define MAPS_DIRECT (1u << 4)
@@ -332,6 +333,13 @@ static bool is_change(const struct fuse_in_header *header, size_t size)
     }
 }
 
+/* The kernel has the reply. */
+static void forget_request(const struct channel *channel, uint64_t unique)
+{
+    writebacks_remove(channel->writebacks, unique);
+    intake_end(channel->intake, unique);
+}
+
 /* Enter the request in the table. Returns whether libfuse is to serve it. */
 static bool track(const struct channel *channel,
                   int fd,
@@ -357,21 +365,22 @@ static bool track(const struct channel *channel,
         }
         return true; /* they get no reply */
     }
+    rc = writebacks_add(channel->writebacks, header, is_change(header, size));
     if (echo_reply_intercept(header)) {
-        intake_end(channel->intake, header->unique);
+        forget_request(channel, header->unique);
         return false;
     }
     if (header->opcode == FUSE_SETLKW) {
         memcpy(request.lock_wait, header, MIN(size, sizeof request.lock_wait));
     }
-    rc = channel->refuses_changes && is_change(header, size) ? -EROFS : 0;
+    rc = channel->refuses_changes && is_change(header, size) ? -EROFS : rc;
     for (size_t i = 0; rc == 0 && channel->admit != NULL && i < 2; i++) {
         rc = channel->admit(channel->admit_context, header, request.nodes[i]);
     }
     rc = rc != 0 ? rc : inflight_add(channel->inflight, &request);
     if (rc != 0) {
         channel_reply(fd, header->unique, rc);
-        intake_end(channel->intake, header->unique);
+        forget_request(channel, header->unique);
     }
     return rc == 0;
 }
@@ -411,14 +420,18 @@ static ssize_t translate_syncfs(struct fuse_in_header *header, size_t capacity)
 ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
 {
     struct fuse_in_header *header = buf;
-    ssize_t n;
+    bool is_for_libfuse = false;
+    ssize_t n = 0;
 
-    do {
+    while (!is_for_libfuse) {
         n = intake_read(channel->intake, fd, buf, size);
-    } while (n >= (ssize_t)sizeof *header &&
-             !track(channel, fd, buf, (size_t)n));
-    if (n < (ssize_t)sizeof *header) {
-        return n;
+        if (n < (ssize_t)sizeof *header) {
+            return n;
+        }
+        is_for_libfuse = track(channel, fd, buf, (size_t)n);
+        if (channel->writebacks != NULL) {
+            intake_noted(channel->intake, header->unique);
+        }
     }
     if (header->opcode == FUSE_INIT) {
         parse_init(channel, buf, (size_t)n, header->unique);
@@ -513,7 +526,7 @@ ssize_t channel_writev(struct channel *channel,
         n = is_init_reply(channel, iov, n_iov) ? reply_to_init(channel, fd, iov)
                                                : writev(fd, iov, n_iov);
         error = errno;
-        intake_end(channel->intake, header->unique);
+        forget_request(channel, header->unique);
         errno = error;
     }
     channel->n_replying--;
@@ -523,8 +536,13 @@ ssize_t channel_writev(struct channel *channel,
 /* The checks follow a request's way, so that none slips between them. */
 bool channel_pause(struct channel *channel)
 {
-    bool is_quiet = intake_pause(channel->intake);
+    bool is_quiet;
 
+    if (writebacks_need_readers(channel->writebacks)) {
+        intake_resume(channel->intake);
+        return false;
+    }
+    is_quiet = intake_pause(channel->intake);
     return inflight_recall_waits(channel->inflight) == 1 && is_quiet &&
            channel->n_replying == 0;
 }

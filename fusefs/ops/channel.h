@@ -28,6 +28,7 @@ struct fuse_in_header;
 struct inflight;
 struct intake;
 struct metric_table;
+struct writebacks;
 
 struct channel {
     uint64_t init_unique REBUILT; /* of the INIT request; 0 before it */
@@ -51,6 +52,8 @@ struct channel {
     struct metric_table *requests HINT;
     /* Borrowed: requests without a reply; may be NULL. */
     struct inflight *inflight TRANSIENT;
+    /* Borrowed; NULL if the kernel keeps write-backs in order itself. */
+    struct writebacks *writebacks TRANSIENT;
     struct intake *intake;                 /* borrowed; may be NULL */
     _Atomic unsigned n_replying TRANSIENT; /* threads in channel_writev() */
     /* Called with each node of a request. An error becomes its reply. May be

@@ -282,6 +282,19 @@ bool inflight_is_signaled(struct inflight *table, const void *handle)
            copy_entry(table, handle).is_signaled;
 }
 
+bool inflight_is_abandoned(struct inflight *table, uint64_t unique)
+{
+    const struct entry *entry;
+
+    if (table == NULL ||
+        __atomic_load_n(&table->n_abandoned, __ATOMIC_SEQ_CST) == 0) {
+        return false;
+    }
+    LOCK_GUARD(&table->lock);
+    entry = *find_locked(table, unique);
+    return entry != NULL && entry->is_abandoned;
+}
+
 bool inflight_is_cancelled(struct inflight *table, const void *handle)
 {
     struct entry entry;

@@ -85,6 +85,9 @@ bool inflight_interrupt(struct inflight *table, uint64_t unique);
 /* Whether the request's caller has received a signal of any kind. */
 bool inflight_is_signaled(struct inflight *table, const void *handle);
 
+/* Whether the watchdog has replied to the request. */
+bool inflight_is_abandoned(struct inflight *table, uint64_t unique);
+
 /* Whether the worker should stop retrying, because the request is abandoned.
  * Never true of a FLUSH, which must commit data before it releases locks. */
 bool inflight_is_cancelled(struct inflight *table, const void *handle);

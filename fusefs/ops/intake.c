@@ -3,8 +3,10 @@
 #include <assert.h>
 #include <errno.h>
 #include <linux/fuse.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 #include <time.h>
 #include <unistd.h>
@@ -15,6 +17,19 @@
 
 /* A signal that comes just before read(2) has no effect, so it is repeated. */
 #define SIGNAL_PAUSE_NS 1000000
+
+/* The pause while other threads read, and how many of them pass before a
+ * missing request counts as one that the kernel has withdrawn. */
+#define NAP_NS   50000
+#define GAP_NAPS 40
+
+#define MISSING_MAX 64u
+
+/* The kernel numbers its requests in the order of its queue, in these steps.
+ * An INTERRUPT has an odd number, and a request that it sends again this bit.
+ */
+#define UNIQUE_STEP 2
+#define RESENT_BIT  (UINT64_C(1) << 63)
 
 /* The data of a WRITE, which follows these, stays in the buffer of the ledger.
  */
@@ -32,6 +47,8 @@ struct reader {
     struct intake *intake; /* borrowed; NULL: the thread is not listed */
     pthread_t thread;
     _Atomic enum reader_state state;
+    /* `n_sweeps` when it began to get a request that it has not noted; or 0. */
+    _Atomic uint64_t since;
     struct ledger_buffer *buffer; /* owned, during a read; or NULL */
     const void *write_data;       /* in the ledger; or NULL */
 } TRANSIENT;
@@ -51,6 +68,18 @@ struct intake {
     STAILQ_HEAD(, parked) parked SAVED_AS(request); /* owned, oldest first */
     _Atomic size_t n_parked REBUILT;
     _Atomic bool is_paused TRANSIENT;
+
+    /* A *sweep* waits until all that the threads are reading has been noted. */
+    _Atomic uint64_t n_sweeps REBUILT; /* that have begun, plus 1 */
+    unsigned n_sweeping TRANSIENT;
+
+    /* The numbers of requests. */
+    uint64_t newest REBUILT;               /* that has been noted */
+    uint64_t missing[MISSING_MAX] REBUILT; /* below that, and not noted */
+    size_t n_missing REBUILT;
+    uint64_t unlisted REBUILT; /* more may be missing below this */
+    uint64_t awaited REBUILT;  /* the newest of intake_await_earlier() */
+    uint64_t swept REBUILT;    /* all up to this are noted, or never come */
 };
 
 static _Thread_local struct reader self;
@@ -77,6 +106,7 @@ int intake_new(struct ledger *ledger, struct intake **ret_intake)
         return rc;
     }
     intake->ledger = ledger;
+    intake->n_sweeps = 1;
     (void)pthread_mutex_init(&intake->lock, NULL);
     (void)pthread_cond_init(&intake->resumed, NULL);
     STAILQ_INIT(&intake->parked);
@@ -125,6 +155,7 @@ static size_t await_turn(struct intake *intake, void *buf, size_t size)
     }
     self.state = READER_BUSY;
     (void)pthread_setcancelstate(cancel_state, NULL);
+    self.since = intake->n_sweeps;
     parked = unpark_locked(intake);
     if (parked == NULL) {
         return 0;
@@ -203,15 +234,20 @@ ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size)
         LIST_INSERT_HEAD(&intake->readers, &self, link);
     }
     self.write_data = NULL;
+    self.since = 0;
     if (intake->is_paused || intake->n_parked > 0) {
         n = (ssize_t)await_turn(intake, buf, size);
     }
     if (n == 0) {
+        self.since = intake->n_sweeps;
         self.state = READER_READING;
         n = intake->ledger != NULL
                 ? intake_receive(intake->ledger, fd, buf, size)
                 : read(fd, buf, size);
         self.state = READER_BUSY;
+    }
+    if (n <= 0) {
+        self.since = 0;
     }
     if (n > 0 && intake->ledger != NULL) {
         call_begin(((const struct fuse_in_header *)buf)->unique);
@@ -229,6 +265,123 @@ void intake_end(struct intake *intake, uint64_t unique)
     if (intake != NULL) {
         intake_erase(intake->ledger, unique);
     }
+}
+
+/* ---------------------------------------------------------------- ordering */
+
+static void drop_missing_locked(struct intake *intake,
+                                uint64_t first,
+                                uint64_t last)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < intake->n_missing; i++) {
+        if (intake->missing[i] < first || intake->missing[i] > last) {
+            intake->missing[n++] = intake->missing[i];
+        }
+    }
+    intake->n_missing = n;
+}
+
+void intake_noted(struct intake *intake, uint64_t unique)
+{
+    unique &= ~RESENT_BIT;
+    LOCK_GUARD(&intake->lock);
+    self.since = 0;
+    if (unique % UNIQUE_STEP != 0) {
+        return;
+    }
+    if (unique <= intake->newest) {
+        drop_missing_locked(intake, unique, unique);
+    } else if ((unique - intake->newest) / UNIQUE_STEP - 1 >
+               MISSING_MAX - intake->n_missing) {
+        intake->newest = intake->unlisted = unique;
+    } else {
+        while ((intake->newest += UNIQUE_STEP) < unique) {
+            assert(intake->n_missing < MISSING_MAX);
+            intake->missing[intake->n_missing++] = intake->newest;
+        }
+    }
+}
+
+/* The lock is released meanwhile. */
+static void nap_locked(struct intake *intake)
+{
+    (void)pthread_mutex_unlock(&intake->lock);
+    (void)nanosleep(&(struct timespec){ .tv_nsec = NAP_NS }, NULL);
+    (void)pthread_mutex_lock(&intake->lock);
+}
+
+/* Only a signal tells a thread that waits in read(2) from one that is about to
+ * return with a request. The lock is released meanwhile. */
+static void sweep_locked(struct intake *intake)
+{
+    uint64_t began = intake->n_sweeps++;
+    uint64_t awaited = intake->awaited;
+    bool is_waiting;
+
+    intake->n_sweeping++;
+    do {
+        const struct reader *reader;
+
+        is_waiting = false;
+        LIST_FOREACH (reader, &intake->readers, link) {
+            uint64_t since = reader->since;
+            bool is_earlier = since != 0 && since <= began;
+
+            is_waiting |= is_earlier;
+            if (is_earlier && reader->state == READER_READING) {
+                (void)pthread_kill(reader->thread, SIGUSR1);
+            }
+        }
+        if (is_waiting) {
+            nap_locked(intake);
+        }
+    } while (is_waiting);
+    intake->n_sweeping--;
+    intake->swept = MAX(intake->swept, awaited);
+    drop_missing_locked(intake, 0, intake->swept);
+}
+
+/* `missing` is in ascending order. */
+static bool are_noted_locked(const struct intake *intake, uint64_t unique)
+{
+    return unique <= intake->swept ||
+           (intake->unlisted <= intake->swept &&
+            (intake->n_missing == 0 || intake->missing[0] > unique));
+}
+
+/* A sweep does not cover all up to `newest`. That may be a FORGET, which gets
+ * its number when it is read, and overtakes other requests. */
+void intake_await_earlier(struct intake *intake, uint64_t unique)
+{
+    unique &= ~RESENT_BIT;
+    LOCK_GUARD(&intake->lock);
+    assert(self.since == 0);
+    intake->awaited = MAX(intake->awaited, unique);
+    for (int n_naps = 0; !are_noted_locked(intake, unique); n_naps++) {
+        if (intake->n_sweeping == 0 &&
+            (n_naps >= GAP_NAPS || intake->unlisted > intake->swept)) {
+            sweep_locked(intake);
+        } else {
+            nap_locked(intake);
+        }
+    }
+}
+
+bool intake_drain(struct intake *intake, int fd)
+{
+    struct pollfd polled = { .fd = fd, .events = POLLIN };
+    bool is_empty = intake->n_parked == 0 && poll(&polled, 1, 0) >= 0 &&
+                    polled.revents != POLLIN;
+
+    LOCK_GUARD(&intake->lock);
+    if (is_empty) {
+        sweep_locked(intake);
+    } else {
+        nap_locked(intake);
+    }
+    return is_empty;
 }
 
 /* ----------------------------------------------------------------- pausing */

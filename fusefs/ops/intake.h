@@ -30,6 +30,18 @@ ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size);
  * at `data`. With a ledger they are elsewhere. Valid until the reply. */
 const void *intake_write_data(const void *data);
 
+/* Threads read requests in the kernel's order, and can then overtake each
+ * other. For that order to be known, a thread must say when it has *noted* the
+ * request that it has read, wherever that is needed. */
+void intake_noted(struct intake *intake, uint64_t unique);
+
+/* Wait until all that the kernel has queued before this request is noted. */
+void intake_await_earlier(struct intake *intake, uint64_t unique);
+
+/* If no request waits to be read, wait until all are noted, and return true.
+ * Otherwise leave the other threads a moment to read. */
+bool intake_drain(struct intake *intake, int fd);
+
 /* The request has its reply. */
 void intake_end(struct intake *intake, uint64_t unique);
 

@@ -19,4 +19,5 @@ fusefs_sources += files(
   'snapdir.c',
   'statx.c',
   'syncfs.c',
+  'writebacks.c',
 )

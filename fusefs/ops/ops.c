@@ -10,12 +10,16 @@
 #include "common/log.h"
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/inflight.h"
+#include "fusefs/ops/writebacks.h"
 
 /* How many of a caller's supplementary groups are considered. */
 #define GROUPS_MAX 1024
 
 /* Read-ahead and asynchronous direct I/O requests in flight. */
 #define BACKGROUND_MAX 64u
+
+/* Longer than a write waits for the leases of a dead mount. */
+#define WRITEBACK_STALL_MS 20000
 
 #define READAHEAD_MAX (1u << 20)
 
@@ -42,6 +46,7 @@ struct client *ops_begin(fuse_req_t req)
     struct ops_context *context = ops_context(req);
 
     inflight_enter(context->channel.inflight, req);
+    writebacks_await(context->channel.writebacks);
     current.inflight = context->channel.inflight;
     current.req = req;
     current.is_lock_wait = false;
@@ -257,12 +262,13 @@ static int prune(void *context, const uint64_t *inos, size_t n)
     return rc;
 }
 
-int ops_attach_cache(struct ops_context *context)
+int ops_attach_cache(struct ops_context *context, dev_t device)
 {
     const struct fs_cache_hooks hooks = { .invalidate_attr = invalidate_attr,
                                           .invalidate_data = invalidate_data,
                                           .prune = prune,
-                                          .context = context };
+                                          .context = context,
+                                          .device = device };
 
     return fs_cache_attach(context->client, &hooks);
 }
@@ -274,6 +280,37 @@ static void want(struct fuse_conn_info *conn, unsigned capability)
     conn->want |= conn->capable & capability;
 }
 
+static bool may_be_mapped(void *userdata, uint64_t node)
+{
+    const struct ops_context *context = userdata;
+
+    return fs_cache_may_be_mapped(
+        context->client, node != 0 ? ops_ino(context->client, node) : 0);
+}
+
+static bool has_ended(void *userdata)
+{
+    const struct ops_context *context = userdata;
+
+    return fuse_session_exited(context->session) != 0;
+}
+
+int ops_order_writebacks(struct ops_context *context, int device)
+{
+    const struct writebacks_config config = {
+        .intake = context->channel.intake,
+        .inflight = context->channel.inflight,
+        .device = device,
+        .n_slots = BACKGROUND_MAX,
+        .stall_ms = WRITEBACK_STALL_MS,
+        .may_be_mapped = may_be_mapped,
+        .has_ended = has_ended,
+        .context = context,
+    };
+
+    return writebacks_new(&config, &context->channel.writebacks);
+}
+
 static void ops_init(void *userdata, struct fuse_conn_info *conn)
 {
     struct ops_context *context = userdata;
@@ -281,6 +318,10 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
     context->checks_chattr = conn->proto_minor >= 34; /* Linux 5.14 */
     if (context->channel.serves_statx && conn->proto_minor < 39) {
         log_warn("btime has no effect, it needs Linux 6.6 or later");
+    }
+    if (!writebacks_are_late(conn->proto_minor)) {
+        writebacks_free(context->channel.writebacks);
+        context->channel.writebacks = NULL;
     }
     want(conn, FUSE_CAP_IOCTL_DIR);
     want(conn, FUSE_CAP_ASYNC_READ);

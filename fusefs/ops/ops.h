@@ -53,13 +53,17 @@ static inline uint64_t ops_n_losses(const struct ops_context *ops)
     return fs_n_losses(ops->client) + ops->has_inherited_loss;
 }
 
+/* Give the channel its table of fusefs/ops/writebacks.h, once it has the
+ * others. INIT frees it if the kernel needs none. Errors: -ENOMEM */
+MUST_CHECK int ops_order_writebacks(struct ops_context *context, int device);
+
 /* All operations. */
 extern const struct fuse_lowlevel_ops ops_table;
 
 /* Register the kernel's caches with the client, once the session exists.
- * `context` is borrowed until fs_cache_detach().
+ * `context` is borrowed until fs_cache_detach(). `device`: see fs_cache_hooks.
  * Errors: those of fs_cache_attach() */
-MUST_CHECK int ops_attach_cache(struct ops_context *context);
+MUST_CHECK int ops_attach_cache(struct ops_context *context, dev_t device);
 
 /* Whether this thread should stop waiting on behalf of its request: the caller
  * has been killed, or it waits for a lock and has received any signal. */

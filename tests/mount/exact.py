@@ -1,4 +1,4 @@
-"""exact.py MOUNT SECOND-MOUNT: holes, st_blocks and times are those that a copy can rely on."""
+"""exact.py MOUNT SECOND-MOUNT [hidden|first-slot]: a copy can rely on holes, blocks and times."""
 import contextlib
 import errno
 import mmap
@@ -7,6 +7,7 @@ import random
 import socket
 import subprocess
 import sys
+import tempfile
 
 import checks
 import ranges
@@ -173,6 +174,30 @@ def looking_at_a_file_loses_no_direct_read_into_its_mapping(path, other):
         assert read(other) == content, is_daemon
 
 
+def direct_io_into_a_file_of_the_same_number_hides_no_store(path, _):
+    def read_directly(twin):
+        with open(twin, "r+b") as file, mmap.mmap(file.fileno(), BLOCK):
+            os.open(path, os.O_RDONLY | os.O_DIRECT | os.O_CREAT)
+            yield
+
+    with mapped(path, b"y" * BLOCK):
+        number = os.stat(path).st_ino
+    assert number < 100_000, "the test needs a file of the first slot"
+    with tempfile.TemporaryDirectory() as other:
+        subprocess.run(["mount", "-t", "tmpfs", "gabion-test", other], check=True)
+        try:
+            while not os.path.exists(f"{other}/twin") or os.stat(f"{other}/twin").st_ino < number:
+                with open(f"{other}/new", "wb") as file:
+                    file.truncate(BLOCK)
+                os.rename(f"{other}/new", f"{other}/twin")
+            assert os.stat(f"{other}/twin").st_ino == number
+            with child_process(read_directly(f"{other}/twin"), is_daemon=True) as step:
+                step()
+                stat_shows_the_stores_to_a_mapping(path, path)
+        finally:
+            subprocess.run(["umount", "--lazy", other], check=True)
+
+
 def a_set_id_file_replaces_another(path, other):
     for content in b"old", b"x" * 100_000:
         fd = os.open(path + ".new", os.O_WRONLY | os.O_CREAT, 0o2755)
@@ -328,6 +353,11 @@ def only_programs_change_what_stat_has_shown(path, other):
                 assert len(seen) == len(now)
 
 
+if sys.argv[3:] == ["hidden"]:  # The first mount cannot see this process.
+    checks.run([looking_at_a_file_loses_no_direct_read_into_its_mapping,
+                copies_have_the_stores_to_a_mapping], *sys.argv[1:3])
+if sys.argv[3:] == ["first-slot"]:
+    checks.run([direct_io_into_a_file_of_the_same_number_hides_no_store], *sys.argv[1:3])
 checks.run([seeks_find_the_stores_to_a_mapping, copies_have_the_stores_to_a_mapping,
             stat_shows_the_stores_to_a_mapping,
             stat_shows_the_stores_to_a_mapping_that_has_become_read_only,

@@ -10,10 +10,20 @@ shown() {
 
 up_and_mount
 mkdir "$mnt"/{leased,unleased}
+python3 "$here/exact.py" "$mnt" "$mnt" first-slot
 cluster mount "$work/second" leases=no >/dev/null
 SEED=$seed python3 "$here/exact.py" "$mnt/leased" "$work/second/leased"
 echo "when the shard makes every change"
 SEED=$seed python3 "$here/exact.py" "$work/second/unleased" "$mnt/unleased"
+
+echo "when the mount cannot see the programs"
+mkdir "$mnt/hidden" "$work/blind"
+unshare --pid --fork --kill-child "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$work/blind" -f -o syncfs=no &
+loads=($!)
+wait_until 60 test -d "$work/blind/hidden" || fail "no mount"
+python3 "$here/exact.py" "$work/blind/hidden" "$mnt/hidden" hidden
+umount -i "$work/blind"
+end_loads
 
 echo "after a restart"
 shown >"$work/before"

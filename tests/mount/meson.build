@@ -17,7 +17,7 @@ mount_tests = {
     'placement': 10, 'posix': 15, 'quotas': 35, 'refusals': 15, 'replaced_name': 5, 'restore_twice': 15,
     'rewrite': 30, 'samba': 10, 'scrub': 25, 'snapshot_commands': 25, 'snapshot_cut': 10, 'snapshot_view': 10,
     'space': 10, 'sqlite_wal': 30, 'trash': 30, 'tree': 15, 'unmount': 5, 'waits': 20, 'wiped': 10,
-    'full_mapping': 10, 'mappings': 10, 'kernel': 5,
+    'full_mapping': 10, 'mappings': 10, 'kernel': 5, 'munmap': 5,
     'handover': 20, 'nfs': 5, 'server': 25, 'syncfs': 35, 'volume_convert': 20, 'wire': 10, 'writeback': 40,
     'server_first_start': 15, 'server_move': 25, 'server_pair': 50, 'tiers': 90, 'classes': 25,
   },
@@ -51,7 +51,7 @@ endforeach
 old_kernel_tests = ['kernel']
 kernel_tests = old_kernel_tests + [
   'atomic_append', 'auto_unmount', 'chattr', 'dead_mount', 'exact', 'fallocate', 'handles', 'handover', 'idmap', 'inotify',
-  'locks', 'mappings', 'open_files', 'orphans', 'page_cache', 'pages', 'posix', 'respawn', 'shares', 'syncfs', 'unmount',
+  'locks', 'mappings', 'munmap', 'open_files', 'orphans', 'page_cache', 'pages', 'posix', 'respawn', 'shares', 'syncfs', 'unmount',
 ]
 foreach linux : kernels
   foreach name : kernel_tests

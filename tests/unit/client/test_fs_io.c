@@ -182,7 +182,7 @@ START_TEST(cached_pages_are_invalidated_by_a_remote_write)
 {
     static int invalidation;
     const struct fs_cache_hooks hooks = { ignore_inode, note_invalidation,
-                                          ignore_inodes, &invalidation };
+                                          ignore_inodes, &invalidation, 0 };
     const struct fs_io io = { .size = 3, .is_cached = true };
     struct fs_file *reader;
     struct fs_file *writer;

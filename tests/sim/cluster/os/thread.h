@@ -9,7 +9,7 @@
 #include "tests/sim/cluster/os/timer.h"
 
 #define THREAD_KEYS_MAX   32u
-#define THREAD_LOCALS_MAX 256u
+#define THREAD_LOCALS_MAX 384u
 
 struct process;
 
