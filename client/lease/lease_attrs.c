@@ -40,6 +40,7 @@ struct xattr_change {
     const uint8_t *value; /* borrowed: afterwards; NULL: it does not exist */
     size_t size;
     uint32_t mode; /* of the inode afterwards */
+    bool sets_mode;
 };
 
 static void count_name(void *context, const char *name)
@@ -65,6 +66,7 @@ static int plan_acl(struct xattr_change *change, bool is_access)
         (!is_access && !S_ISDIR(change->mode))) {
         return -ERR_NEEDS_SHARD;
     }
+    change->sets_mode = is_access;
     if (is_access) {
         change->mode =
             (change->mode & ~0777u) | acl_mode(change->value, change->size);
@@ -123,9 +125,12 @@ int lease_change_xattr(struct leases *leases, Gabion__Op op)
         rc = lease_defer(leases, &op, &ino, 1);
     }
     if (rc == 0) {
-        const struct inode_edit edit = { .ctime_ns = op.now_ns,
-                                         .set = { .valid = SET_ATTR_MODE,
-                                                  .mode = change.mode } };
+        /* A commit may have brought a buffered mode since `attr` was read. */
+        const struct inode_edit edit = {
+            .ctime_ns = op.now_ns,
+            .set = { .valid = change.sets_mode ? SET_ATTR_MODE : 0,
+                     .mode = change.mode },
+        };
 
         inode_edit_xattr(inode, change.name, change.value,
                          change.value != NULL ? change.size : 0);

@@ -412,6 +412,7 @@ wrapped = {
   'meta_transaction': ['clock_mono_ms', 'page_vfs_is_damaged'],
   'file_read': ['objio_read'],
   'fs': ['fs_charge_create'],
+  'fs_attr': ['lease_defer'],
   'page_vfs': ['posix_fadvise64'],
   'raft_log_redo': ['pread64'],
   'recall_channel': ['rpc_reply', 'rpc_request_message', 'rpc_request_method'],

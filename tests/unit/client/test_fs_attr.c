@@ -12,6 +12,8 @@
 
 #include "client/api/fs_whole.h"
 #include "client/fs/client.h"
+#include "client/fs/fs_impl.h"
+#include "client/lease/leases_internal.h"
 
 START_TEST(setattr_changes_only_what_is_specified)
 {
@@ -91,6 +93,48 @@ START_TEST(a_socket_takes_user_xattrs)
     OK(fs_setxattr(&a, entry.ino, "user.a", "value", 5, XATTR_CREATE));
     OK(fs_getxattr(&b, find(&b, "s"), "user.a", value, 5, &length));
     ck_assert_mem_eq(value, "value", 5);
+}
+END_TEST
+
+/* Another thread's commit of this file ends as the next op is being deferred.
+ */
+static struct file *_Atomic committed_meanwhile;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
+__typeof__(lease_defer) __real_lease_defer, __wrap_lease_defer;
+
+int __wrap_lease_defer(struct leases *leases,
+                       const Gabion__Op *op,
+                       const uint64_t *inos,
+                       size_t n_inos)
+{
+    struct file *file = committed_meanwhile;
+
+    if (file != NULL) {
+        committed_meanwhile = NULL;
+        OK(file_flush(file));
+    }
+    return __real_lease_defer(leases, op, inos, n_inos);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl*) */
+
+START_TEST(an_xattr_keeps_the_mode_that_a_commit_brings_meanwhile)
+{
+    const struct fs_setattr set = { .valid = FS_SET_MODE, .mode = 0600 };
+    struct fs_created created;
+    struct fs_attr attr;
+    uint64_t ino;
+
+    (void)begin(_i);
+    OK(fs_create(&a, dir, "f", 0644, O_RDWR, &created));
+    ino = created.entry.ino;
+    OK(fs_setattr(&a, ino, &set, &attr));
+    committed_meanwhile = created.file->file;
+    OK(fs_setxattr(&a, ino, "user.a", "value", 5, 0));
+    committed_meanwhile = NULL;
+    OK(fs_close(created.file, NULL, NULL));
+    ck_assert_uint_eq(stat_of(&a, ino).st_mode, S_IFREG | 0600);
+    ck_assert_uint_eq(stat_of(&b, ino).st_mode, S_IFREG | 0600);
 }
 END_TEST
 
@@ -255,6 +299,7 @@ int main(void)
         setattr_changes_only_what_is_specified,
         a_write_clears_setid_bits_as_on_linux,
         a_socket_takes_user_xattrs,
+        an_xattr_keeps_the_mode_that_a_commit_brings_meanwhile,
         xattrs_are_set_read_listed_and_removed,
         only_the_owner_sets_a_valid_policy,
         a_large_truncation_frees_its_space_at_once,
