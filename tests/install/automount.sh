@@ -2,7 +2,7 @@
 # The example automount unit mounts at the first access, unmounts when it is idle without losing
 # what was not saved, and mounts again. The machine is that of boot.sh.
 #
-#   automount.sh BUILD-FOLDER
+#   automount.sh BUILD-FOLDER [--short]    --short: without a crash and an upgrade of the second mount
 # shellcheck source=tests/install/over_usr.sh
 . "$(dirname "$0")/over_usr.sh"
 set -eu -o pipefail
@@ -52,15 +52,17 @@ step "nothing is mounted while a cluster is made" 'is_idle
     systemctl start gabion-storaged@1'
 step "the first access" 'cd /mnt/gabion; echo first >file; systemctl is-active mnt-gabion.mount'
 step "the idle timeout" 'await is_idle; systemctl is-active mnt-gabion.automount'
+step "a second mount" 'grep -x first /mnt/gabion/file'
 # shellcheck disable=SC2016 # it is the inner shell that expands this
-step "a second mount, which crashes and is upgraded" 'cd /mnt/gabion; grep -x first file
-    echo second >>file
-    kill -9 $(pgrep -x gabion-fusefs)
-    echo third >>file
-    gabion-fusefs --upgrade /mnt/gabion
-    echo fourth >>file'
-step "the idle timeout of its successor" 'await is_idle'
-# shellcheck disable=SC2016 # it is the inner shell that expands this
-step "a third mount" 'test "$(xargs </mnt/gabion/file)" = "first second third fourth"'
+if [ "${2:-}" != --short ]; then
+    step "a crash and an upgrade" 'cd /mnt/gabion
+        echo second >>file
+        kill -9 $(pgrep -x gabion-fusefs)
+        echo third >>file
+        gabion-fusefs --upgrade /mnt/gabion
+        echo fourth >>file'
+    step "the idle timeout of the successor" 'await is_idle'
+    step "a third mount" 'test "$(xargs </mnt/gabion/file)" = "first second third fourth"'
+fi
 [ -z "$(has_failed)" ] || fail "failed: $(has_failed)"
 power_off 300

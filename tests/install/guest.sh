@@ -40,7 +40,7 @@ fi
 # Without udev, systemd would wait for the device of a getty. There is no module for binfmt_misc. The last line saves time.
 parameters="console=$console quiet panic=-1 printk.time=1 no_timer_check net.ifnames=0 systemd.getty_auto=0
     systemd.mask=systemd-binfmt.service
-    mitigations=off cryptomgr.notests pci=noacpi rodata=off init_on_alloc=0 systemd.condition-needs-update=0"
+    mitigations=off cryptomgr.notests pci=noacpi rodata=off init_on_alloc=0 norandmaps systemd.condition-needs-update=0"
 
 unset MALLOC_PERTURB_ # meson sets it, and it slows QEMU
 exec "qemu-system-$machine" "${options[@]}" -m 3G -nodefaults -display none -no-reboot -serial stdio \

@@ -30,7 +30,7 @@ warns_before() {
     fi
 }
 
-start_cluster
+cluster up >/dev/null
 cluster mount "$mnt" >/dev/null
 mkdir "$other" "$mnt/cases"
 
