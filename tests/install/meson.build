@@ -24,9 +24,15 @@ test('hosts', files('hosts.sh'), args: [meson.project_build_root()],
 # In guests with the kernels of kernels.bash. See also ../mount/meson.build.
 kernels = ['6.1', '6.12']
 on_kernel = files('on_kernel.sh')
+test('automount_short', files('automount.sh'), args: [meson.project_build_root(), '--short'], env: {'GABION_TEST_LINUX': '6.1'},
+  suite: 'old_kernel', priority: 150, timeout: 1800)
 foreach linux : kernels
   test('automount_' + linux, files('automount.sh'), args: [meson.project_build_root()], env: {'GABION_TEST_LINUX': linux},
-    suite: linux == '6.1' ? ['kernels', 'old_kernel'] : 'kernels', priority: 150, timeout: 1800)
+    suite: 'kernels', priority: 150, timeout: 1800)
   test('boot_' + linux, files('boot.sh'), args: [meson.project_build_root()], env: {'GABION_TEST_LINUX': linux},
     suite: 'kernels', priority: 300, timeout: 3600)
+  foreach way : ['fstab', 'unit', 'automount']
+    test('boots_@0@_@1@'.format(way, linux), files('boots.sh'), args: [meson.project_build_root(), linux, way],
+      suite: 'boots', timeout: 14400)
+  endforeach
 endforeach
