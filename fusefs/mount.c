@@ -278,6 +278,14 @@ static void reply_early(void *context, uint64_t unique, int rc)
     channel_reply(fuse_session_fd(mount->ops.session), unique, rc);
 }
 
+/* inflight_config.note_stall */
+static void note_stall(void *context)
+{
+    const struct mount *mount = context;
+
+    fs_cache_note_stall(mount->ops.client);
+}
+
 static int watch_callers(struct mount *mount)
 {
     const struct inflight_config config = {
@@ -286,6 +294,7 @@ static int watch_callers(struct mount *mount)
         .exiting_ms = mount->options->client.timeout_ms,
         .caller_state = caller_state,
         .reply = reply_early,
+        .note_stall = note_stall,
         .context = mount,
     };
 

@@ -69,6 +69,13 @@ MUST_CHECK int fs_cache_create(const struct fs_caller *caller,
  * attributes. */
 void fs_cache_note_use(struct client *client, uint32_t thread, uint64_t ino);
 
+/* Call when a request of `thread` fails in a way that ends its system call. */
+void fs_cache_note_failure(struct client *client, uint32_t thread);
+
+/* Call every second or sooner while a request is slow. Other calls may be
+ * waiting for it in the kernel. */
+void fs_cache_note_stall(struct client *client);
+
 /* How the cache is to treat a file or directory that has just been opened. */
 struct fs_cache_mode {
     bool bypass;   /* do not cache what is read or written through it */

@@ -188,3 +188,13 @@ void fs_cache_note_use(struct client *client, uint32_t thread, uint64_t ino)
     rename_guard_note_getattr(client->renames, thread, ino);
     lost_creates_end(client->lost_creates, thread, ino);
 }
+
+void fs_cache_note_failure(struct client *client, uint32_t thread)
+{
+    lost_creates_end(client->lost_creates, thread, 0);
+}
+
+void fs_cache_note_stall(struct client *client)
+{
+    lost_creates_extend(client->lost_creates);
+}

@@ -113,7 +113,7 @@ static struct lost_create *take_ended(struct lost_creates *creates,
 
     LOCK_GUARD(&creates->lock);
     LIST_FOREACH (lost, &creates->list, link) {
-        if ((lost->thread == thread && lost->ino == ino) ||
+        if ((lost->thread == thread && (lost->ino == ino || ino == 0)) ||
             clock_mono_ms() >= lost->until_ms) {
             LIST_REMOVE(lost, link);
             break;
@@ -131,6 +131,19 @@ void lost_creates_end(struct lost_creates *creates,
     while ((lost = take_ended(creates, thread, ino)) != NULL) {
         inode_forget(creates->inodes, lost->ino, 1);
         free(lost);
+    }
+}
+
+void lost_creates_extend(struct lost_creates *creates)
+{
+    int64_t now_ms = clock_mono_ms();
+    struct lost_create *lost;
+
+    LOCK_GUARD(&creates->lock);
+    LIST_FOREACH (lost, &creates->list, link) {
+        if (now_ms < lost->until_ms) {
+            lost->until_ms = now_ms + EXPIRY_MS;
+        }
     }
 }
 

@@ -29,10 +29,14 @@ uint64_t lost_creates_find(struct lost_creates *creates,
                            uint64_t parent,
                            const char *name);
 
-/* The thread uses the inode, so its lookups are over. */
+/* The thread uses the inode, so its lookups are over. 0: its call has failed.
+ */
 void lost_creates_end(struct lost_creates *creates,
                       uint32_t thread,
                       uint64_t ino);
+
+/* The repeated calls may be waiting, so the records must not expire yet. */
+void lost_creates_extend(struct lost_creates *creates);
 
 /* Drop all records, and their references to the inodes. */
 void lost_creates_end_all(struct lost_creates *creates);

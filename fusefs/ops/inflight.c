@@ -15,6 +15,8 @@
 /* How often the watchdog checks callers, while there are requests. */
 #define TICK_MS 100
 
+#define STALL_MS 1000
+
 struct entry {
     struct entry *older; /* owned */
     struct inflight_request request;
@@ -386,6 +388,19 @@ static void abandon(struct inflight *table, uint64_t unique)
     }
 }
 
+static bool has_stall(struct inflight *table)
+{
+    int64_t stalled_ms = clock_mono_ms() - STALL_MS;
+
+    LOCK_GUARD(&table->lock);
+    for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+        if (e->since_ms < stalled_ms && e->request.opcode != FUSE_SETLKW) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The watchdog's step. It reads /proc without the lock. */
 static int64_t check_callers(void *context)
 {
@@ -407,6 +422,9 @@ static int64_t check_callers(void *context)
         }
     }
     free(suspects);
+    if (table->config.note_stall != NULL && has_stall(table)) {
+        table->config.note_stall(table->config.context);
+    }
     return delay_ms;
 }
 

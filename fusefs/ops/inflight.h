@@ -38,7 +38,10 @@ struct inflight_config {
     enum caller_state (*caller_state)(uint32_t tid);
     /* Send the reply to a request: 0 or a negative errno. */
     void (*reply)(void *context, uint64_t unique, int rc);
-    void *context; /* borrowed, for reply */
+    /* Called at each tick while a request, other than a wait for a lock, has
+     * taken over a second. May be NULL. */
+    void (*note_stall)(void *context);
+    void *context; /* borrowed, for the last two */
 };
 
 #define INFLIGHT_LOCK_WAIT_SIZE 88u

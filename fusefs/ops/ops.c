@@ -164,6 +164,10 @@ void ops_reply_error(fuse_req_t req, int rc)
     default:
         break;
     }
+    if (rc != 0 && rc != -ESTALE && rc != -ENODATA && rc != -ENOENT) {
+        fs_cache_note_failure(ops_context(req)->client,
+                              (uint32_t)fuse_req_ctx(req)->pid);
+    }
     (void)fuse_reply_err(ops_end(req), -rc);
 }
 

@@ -224,6 +224,12 @@ START_TEST(a_lost_create_finds_the_file_that_was_in_its_way)
     ck_assert_uint_eq(entry.ino, theirs.ino);
     fs_cache_note_use(a.client, name.thread, entry.ino);
     FAILS(fs_cache_lookup(a.client, &name, &entry, &is_alias), ENOENT);
+
+    OK(fs_mknod(&b, dir, "new", S_IFREG | 0644, 0, &theirs));
+    FAILS(fs_cache_create(&thread, dir, "new", 0644, O_RDWR, &created), ESTALE);
+    OK(fs_unlink(b.client, dir, "new"));
+    fs_cache_note_failure(a.client, name.thread);
+    FAILS(fs_cache_lookup(a.client, &name, &entry, &is_alias), ENOENT);
 }
 END_TEST
 
