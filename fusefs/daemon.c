@@ -175,13 +175,19 @@ int daemon_write_pid(struct daemon *daemon,
     return rc;
 }
 
-void daemon_remove_pid(struct daemon *daemon)
+static void remove_pid(struct daemon *daemon)
 {
     if (daemon->pid_file != NULL) {
         (void)unlink(daemon->pid_file);
         free(daemon->pid_file);
         daemon->pid_file = NULL;
     }
+}
+
+void daemon_end(struct daemon *daemon)
+{
+    remove_pid(daemon);
+    syslog_forwarder_drain();
 }
 
 static void send_report(struct daemon *daemon, int code, const char *text)
@@ -260,9 +266,10 @@ void daemon_failed(struct daemon *daemon, int code, const char *text)
 {
     /* Remove it first, because the caller may retry as soon as it has the
      * report. */
-    daemon_remove_pid(daemon);
+    remove_pid(daemon);
     if (daemon->is_successor && daemon->report_fd < 0) {
         log_error("cannot mount again error=\"%s\"", text);
+        syslog_forwarder_drain();
     } else if (daemon->foreground) {
         (void)fprintf(stderr, "gabion-fusefs: %s\n", text);
     } else {

@@ -50,8 +50,8 @@ MUST_CHECK int daemon_write_pid(struct daemon *daemon,
                                 const char *path,
                                 struct errmsg *msg);
 
-/* Remove the pid file, before the process exits. */
-void daemon_remove_pid(struct daemon *daemon);
+/* Remove the pid file and drain the log, before the process exits. */
+void daemon_end(struct daemon *daemon);
 
 /* Release the working directory and the descriptors of the mount command, and
  * leave the report to a child process. Starts no thread. */

@@ -19,6 +19,7 @@
 #include "fusefs/remount.h"
 #include "fusefs/respawn.h"
 #include "fusefs/scope.h"
+#include "fusefs/syslog_forwarder.h"
 #include "fusefs/upgrade_command.h"
 
 /* All later threads inherit the mask, so only the signal thread receives these
@@ -46,6 +47,13 @@ static int print_error(const struct errmsg *msg, int code)
     return code;
 }
 
+static void log_under_mount_unit(const struct succession *succession)
+{
+    if (scope_is_own()) {
+        syslog_forwarder_set_mountpoint(succession->origin->mountpoint);
+    }
+}
+
 static int run_in_background(const struct options *options,
                              struct succession *succession)
 {
@@ -64,6 +72,7 @@ static int run_in_background(const struct options *options,
         log_warn("the mount will end with this login session error=\"%s\"",
                  msg.text);
     }
+    log_under_mount_unit(succession);
     if (daemon_open_log(options->log_file, &msg) != 0 ||
         daemon_write_pid(&daemon, options->pid_file, &msg) != 0 ||
         (options->auto_unmount && auto_unmount_start(&msg) != 0) ||
@@ -78,7 +87,7 @@ static int run_in_background(const struct options *options,
                options->log_level == LOG_INFO;
     log_set_level(is_quiet ? LOG_WARN : options->log_level);
     code = mount_run(options, succession, GABION_VERSION, &daemon);
-    daemon_remove_pid(&daemon);
+    daemon_end(&daemon);
     return code;
 }
 
@@ -93,6 +102,7 @@ static int run_as_successor(const struct options *options,
     int code;
 
     block_signals();
+    log_under_mount_unit(succession);
     daemon_resume(&daemon, peer,
                   !options->foreground && options->log_file == NULL);
     if (daemon_open_log(options->log_file, &msg) != 0 ||
@@ -102,7 +112,7 @@ static int run_as_successor(const struct options *options,
     }
     log_set_level(options->log_level);
     code = mount_run(options, succession, GABION_VERSION, &daemon);
-    daemon_remove_pid(&daemon);
+    daemon_end(&daemon);
     return code;
 }
 

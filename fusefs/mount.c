@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,6 +28,9 @@
 #include "fusefs/ops/writebacks.h"
 #include "fusefs/respawn.h"
 
+#include "client/api/fs_outage.h"
+#include "client/api/mount_overlap.h"
+
 /* A worker serves one request and may wait for the cluster. There must always
  * be one more to read INTERRUPT and other programs' requests, so the maximum is
  * the highest that libfuse accepts. Each has a buffer of 1 MiB. */
@@ -46,8 +48,8 @@
 
 #define READAHEAD_KIB 1024u
 
-/* The pause between two attempts to mount, with retry=. */
-#define RETRY_PAUSE_MS 1000
+/* The mount does not wait longer for the attributes of its root. */
+#define LEARN_MS 1000
 
 /* ------------------------------------------------------------------ libfuse */
 
@@ -210,6 +212,7 @@ static void ready(void *context)
     log_set_level(mount->options->log_level);
     log_info("mounted source=%s mountpoint=%s", mount->options->source,
              mount->mountpoint);
+    mount_monitor_attach(mount);
 }
 
 /* Use the last line of the file as the error message. */
@@ -404,6 +407,14 @@ static void expect_unmount(void *context)
     echo_yield(mount->echo);
 }
 
+/* ops_context.is_bound */
+static bool is_bound(void *context, const char *path)
+{
+    const struct mount *mount = context;
+
+    return mountpoint_is_bound(&mount->own, path);
+}
+
 int mount_open_channel(struct mount *mount)
 {
     struct channel *channel = &mount->ops.channel;
@@ -412,6 +423,8 @@ int mount_open_channel(struct mount *mount)
 
     mount->ops.upgrade = upgrade_serve;
     mount->ops.expect_unmount = expect_unmount;
+    mount->ops.refuse_unmount = mount_monitor_refuse_unmount;
+    mount->ops.is_bound = is_bound;
     mount->ops.options = mount->options->description;
     mount->ops.ledger = mount->ledger;
     alias_set_ledger(mount->ledger);
@@ -431,6 +444,22 @@ int mount_open_channel(struct mount *mount)
     return rc != 0
                ? rc
                : fuse_session_custom_io(mount->ops.session, &device_io, device);
+}
+
+/* Each mount has a device number of its own. */
+static void warn_of_overlap(const struct mount *mount)
+{
+    struct mount_overlap other;
+
+    if (!fs_find_overlap(mount->ops.client, mount->mountpoint, &other)) {
+        return;
+    }
+    log_warn(
+        "%s shows the same files, and cp or mv between the two mounts can "
+        "destroy a file; replace the mount on %s by 'mount --bind %s%s %s'",
+        other.path, other.is_outer ? mount->mountpoint : other.path,
+        other.is_outer ? other.path : mount->mountpoint, other.rest,
+        other.is_outer ? mount->mountpoint : other.path);
 }
 
 static int mount_on_directory(struct mount *mount)
@@ -464,6 +493,7 @@ static int mount_on_directory(struct mount *mount)
         mountpoint_set_read_only(mount->mountpoint);
     }
     auto_unmount_watch(&mount->own);
+    warn_of_overlap(mount);
     return 0;
 }
 
@@ -475,6 +505,9 @@ static int attach(struct mount *mount, struct errmsg *msg)
         return rc;
     }
     fs_record_session(mount->ops.client);
+    ops_set_deadline(clock_mono_ms() + LEARN_MS);
+    fs_outage_learn_root(mount->ops.client);
+    ops_set_deadline(0);
     (void)pthread_mutex_lock(&mount->lock);
     rc = mount->succession->origin->is_by_descriptor
              ? new_session(mount, NULL)
@@ -518,8 +551,12 @@ static void detach(struct mount *mount)
         guard_stop(mount->guard);
         writebacks_free(mount->ops.channel.writebacks);
         mount->ops.channel.writebacks = NULL;
+        sleep_watch_free(mount->sleep);
+        mount->sleep = NULL;
+        (void)pthread_mutex_lock(&mount->lock);
         inflight_free(mount->ops.channel.inflight);
         mount->ops.channel.inflight = NULL;
+        (void)pthread_mutex_unlock(&mount->lock);
         intake_free(mount->ops.channel.intake);
         mount->ops.channel.intake = NULL;
         if (mount->is_attached && mount_locate(mount) == 0) {
@@ -574,6 +611,17 @@ static void stop_metrics(struct mount *mount)
 
 /* --------------------------------------------------------------------- life */
 
+static void watch_sleep(struct mount *mount)
+{
+    int rc = sleep_watch_new(mount->ops.channel.inflight, &mount->sleep);
+
+    if (rc != 0 && rc != -EOPNOTSUPP) {
+        log_info("programs that use this mount may keep the machine from "
+                 "sleeping error=\"%s\"",
+                 err_text(rc));
+    }
+}
+
 static int serve(struct mount *mount)
 {
     struct fuse_loop_config *config = fuse_loop_cfg_create();
@@ -589,79 +637,12 @@ static int serve(struct mount *mount)
     return rc < 0 ? rc : 0;
 }
 
-static int connect_once(struct mount *mount, struct errmsg *msg)
-{
-    struct client_config config = options_client_config(mount->options);
-
-    config.ledger = mount->ledger;
-    if (mount->succession->is_successor) {
-        takeover_configure(mount, &config);
-    }
-    config.description =
-        (struct client_description){ .load = &mount->ops.channel.load,
-                                     .version = mount->version,
-                                     .location = mount->mountpoint };
-    msg->text[0] = '\0';
-    return fs_connect(&config, ops_is_interrupted, &mount->ops.client, msg);
-}
-
-/* Whether the error may only mean that the nodes are not up or have no quorum,
- * or that the clock is not set yet. */
-static bool is_transient(int rc)
-{
-    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN ||
-           rc == -ERR_NOT_YET_VALID;
-}
-
-/* A respawned client keeps trying until the signal thread ends it. */
-static bool may_retry(const struct mount *mount, int64_t start_ms)
-{
-    return mount->succession->is_successor
-               ? mount_follows_crash(mount)
-               : clock_mono_ms() - start_ms < mount->options->retry_ms;
-}
-
-/* Another mount command may have succeeded while this one was waiting. */
-static int recheck_mountpoint(const struct mount *mount, struct errmsg *msg)
-{
-    char *path = NULL;
-    int rc = mountpoint_check(mount->mountpoint, &path, msg);
-
-    free(path);
-    return rc;
-}
-
-/* The mount command keeps running between the attempts. If it exited, as with
- * NFS's `bg`, systemd would fail the mount unit and kill this process. */
-static int connect_with_retry(struct mount *mount, struct errmsg *msg)
-{
-    int64_t start_ms = clock_mono_ms();
-    struct errmsg logged = { "" };
-    int rc = connect_once(mount, msg);
-
-    while (is_transient(rc) && may_retry(mount, start_ms)) {
-        if (strcmp(msg->text, logged.text) != 0) {
-            logged = *msg;
-            log_warn("cannot mount yet, retrying mountpoint=%s error=\"%s\"",
-                     mount->mountpoint, msg->text);
-        }
-        if (mount_follows_crash(mount)) {
-            crash_refuse_requests(mount, RETRY_PAUSE_MS);
-        } else {
-            (void)poll(NULL, 0, RETRY_PAUSE_MS);
-        }
-        rc = connect_once(mount, msg);
-    }
-    return rc == 0 && mount->succession->fds[SUCCESSION_DEVICE] < 0
-               ? recheck_mountpoint(mount, msg)
-               : rc;
-}
-
 /* Connect to the cluster, then mount or take over. */
 static int begin(struct mount *mount, struct errmsg *msg)
 {
     int rc = clock_skip_pauses();
 
+    rc = rc != 0 ? rc : mount_monitor_start(mount);
     if (rc != 0) {
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
         return rc;
@@ -673,7 +654,7 @@ static int begin(struct mount *mount, struct errmsg *msg)
         return rc;
     }
     fuse_set_log_func(log_fuse);
-    rc = connect_with_retry(mount, msg);
+    rc = mount_connect(mount, msg);
     if (rc != 0) {
         return rc;
     }
@@ -693,8 +674,12 @@ static int begin(struct mount *mount, struct errmsg *msg)
 /* After an error, threads of the client may still use the ledger. */
 static int disconnect(struct mount *mount)
 {
-    int rc = fs_disconnect_at_exit(mount->ops.client);
+    int rc = fs_finish(mount->ops.client);
 
+    mount_monitor_stop(mount);
+    if (rc == 0) {
+        fs_free(mount->ops.client);
+    }
     crash_count_faults(NULL);
     ledger_close(rc == 0 ? mount->ledger : NULL);
     arena_close(&mount->inherited);
@@ -733,6 +718,10 @@ int mount_run(const struct options *options,
         mount_signals_stop(&mount);
         return fail(&mount, &msg);
     }
+    if (succession->is_successor) {
+        mount_monitor_attach(&mount);
+    }
+    watch_sleep(&mount);
     start_metrics(&mount);
     echo_start(mount.echo, &mount.own);
     rc = serve(&mount);

@@ -5,10 +5,22 @@
 #include <sys/sysmacros.h>
 
 #include "common/metrics_http.h"
+#include "common/thread/worker.h"
 #include "fusefs/echo/echo.h"
 #include "fusefs/mount.h"
 #include "fusefs/mountpoint.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/sleep_watch.h"
+
+/* See mount_monitor.c. Only its worker uses the members after `client`. */
+struct mount_monitor {
+    struct worker worker;
+    struct client *_Atomic client; /* borrowed; NULL until it serves */
+    int64_t checked_ms;
+    struct errmsg logged; /* what the mount waits for; empty: nothing */
+    int64_t logged_ms;    /* 0: never */
+    int64_t charged_ms;   /* for how long it has delayed a shutdown */
+} REBUILT;
 
 struct mount {
     const struct options *options REBUILT; /* borrowed */
@@ -20,11 +32,14 @@ struct mount {
     struct mountpoint_line own REBUILT; /* this mount in the mount table */
     struct metrics_http *metrics REBUILT; /* owned; NULL if disabled */
     pid_t guard REBUILT;                  /* 0: none */
+    struct mount_monitor monitor REBUILT;
+    struct sleep_watch *sleep REBUILT; /* owned; may be NULL */
     pthread_t main_thread;
     pthread_t signal_thread;
-    pthread_mutex_t lock;     /* guards is_attached; held while mounting */
-    bool is_attached REBUILT; /* there is something to unmount */
-    bool is_over TRANSIENT;   /* atomic: the loop has ended */
+    /* Guards is_attached and ops.channel.inflight; held while mounting. */
+    pthread_mutex_t lock;
+    bool is_attached REBUILT;                /* there is something to unmount */
+    bool is_over TRANSIENT;                  /* atomic: the loop has ended */
     _Atomic bool is_stopping TRANSIENT;      /* a signal has come */
     _Atomic bool inherits_nothing TRANSIENT; /* a crash has left no change */
     _Atomic bool is_upgrading TRANSIENT;
@@ -67,6 +82,24 @@ void mount_signals_stop(struct mount *mount);
 
 /* As mountpoint_locate(), for this process's own mount. */
 MUST_CHECK int mount_locate(struct mount *mount);
+
+/* ---------------------------------------------------------- mount_monitor.c */
+
+/* Start before connecting, and stop before fs_free(). Errors: -EAGAIN */
+MUST_CHECK int mount_monitor_start(struct mount *mount);
+void mount_monitor_stop(struct mount *mount);
+
+/* The client now serves the mount, and its log is in place. */
+void mount_monitor_attach(struct mount *mount);
+
+/* ops_context.refuse_unmount, for a struct mount. May exit. */
+void mount_monitor_refuse_unmount(void *context, int rc);
+
+/* ---------------------------------------------------------- mount_connect.c */
+
+/* Set `ops.client`, with as many attempts as the options allow.
+ * Errors: described in `msg` */
+MUST_CHECK int mount_connect(struct mount *mount, struct errmsg *msg);
 
 /* ---------------------------------------------------------------- upgrade.c */
 

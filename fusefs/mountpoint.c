@@ -80,6 +80,28 @@ bool mountpoint_is_automounter(void)
     return is_found;
 }
 
+bool mountpoint_is_bound(const struct mountpoint_line *mount, const char *path)
+{
+    FILE *file = fopen("/proc/self/mountinfo", "re");
+    struct mountpoint_line parsed;
+    char *line = NULL;
+    size_t capacity = 0;
+    bool is_found = false;
+
+    if (file == NULL) {
+        return false;
+    }
+    while (!is_found && getline(&line, &capacity, file) > 0) {
+        is_found = mountpoint_parse_line(line, &parsed) == 0 &&
+                   parsed.device_major == mount->device_major &&
+                   parsed.device_minor == mount->device_minor &&
+                   strcmp(parsed.root + 1, path) == 0;
+    }
+    free(line);
+    (void)fclose(file);
+    return is_found;
+}
+
 static bool is_same_mount(const struct mountpoint_line *a,
                           const struct mountpoint_line *b)
 {

@@ -56,6 +56,10 @@ MUST_CHECK int mountpoint_find(const char *path,
  * process that accesses its mount points waits until they are mounted. */
 bool mountpoint_is_automounter(void);
 
+/* Whether a bind mount shows the directory `path`, which is relative to the
+ * root of the filesystem of `mount`. */
+bool mountpoint_is_bound(const struct mountpoint_line *mount, const char *path);
+
 /* Check that unmounting `mount->path` would remove this mount and nothing else.
  * Updates the path if the mount has been moved. The kernel reuses ids and
  * device numbers, so the result holds only if the filesystem still exists

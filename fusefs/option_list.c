@@ -12,6 +12,8 @@
 #include "common/suggestion.h"
 #include "proto/wire.h"
 
+#include "client/api/mount_source.h"
+
 #define MINUTE_MS 60000
 
 int option_list_append(char **list, const char *text)
@@ -42,10 +44,15 @@ static int set_path(const struct setting_input *input)
  * changed directory. */
 static int set_identity(const struct setting_input *input)
 {
-    const struct options *options = input->target;
+    struct options *options = input->target;
     char *dir;
     int rc;
 
+    options->refuses_identity = strcmp(input->text, "none") == 0;
+    if (options->refuses_identity) {
+        (void)setting_reset_text(input);
+        return 0;
+    }
     if (input->text[0] == '/' || options->directory != NULL) {
         return set_path(input);
     }
@@ -164,7 +171,8 @@ static int set_noatime(const struct setting_input *input)
 #define SETTING_TARGET struct options
 static const struct setting conf_rows[] = {
     SETTING_TEXT("identity", client.identity, set_identity, "FILE", NULL,
-        "client key and certificate, from 'gabion client add'; without one, "
+        "client key and certificate, from 'gabion client add'; by default "
+        "/etc/gabion/" MOUNT_SOURCE_IDENTITY " if it is readable. With 'none', "
         "only nodes on loopback that do not use TLS can be reached"),
     SETTING_NUMBER("timeout", client.timeout_ms, setting_time,
         1000, SETTING_TIME_MAX, "30s",
@@ -224,7 +232,7 @@ static const struct setting mount_rows[] = {
         "read default options from FILE instead of " OPTIONS_DEFAULT_CONF),
     SETTING_TEXT("snapshot", client.snapshot, set_name, "NAME", NULL,
         "mount SUBDIR as it is in this snapshot, read-only"),
-    SETTING_WORD("respawn", respawn, true,
+    SETTING_CHOICE("respawn", respawn, setting_bool, "no",
         "keep the mount, and start a new client process if one crashes"),
     SETTING_WORD("auto_unmount", auto_unmount, true,
         "remove the mount if its client dies and no other takes over"),
@@ -233,9 +241,9 @@ static const struct setting mount_rows[] = {
         "programs that ask for them; from Linux 6.6 on"),
     SETTING_WORD("inotify", inotify, true,
         "raise inotify events also for the changes of other mounts and of S3"),
-    SETTING_WORD("stable_device", stable_device, true,
-        "keep the same device number at every mount, as nfs-ganesha needs; "
-        "only for root"),
+    SETTING_CHOICE("stable_device", stable_device, setting_bool, "no",
+        "keep the same device number at every mount, as nfs-ganesha and "
+        "incremental backups need; only for root"),
     SETTING_WORD("sync", client.sync_data, true,
         "make every write and namespace change durable before it returns"),
     SETTING_WORD("dirsync", client.leases, false,

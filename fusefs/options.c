@@ -1,6 +1,7 @@
 #include "fusefs/options.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,6 +34,52 @@ static int read_conf(struct options *options,
 
     if (rc == -ENOENT && options->conf == NULL) {
         return 0;
+    }
+    return rc;
+}
+
+/* ----------------------------------------------------------------- defaults */
+
+static bool lacks_identity(const struct options *options)
+{
+    return options->client.identity == NULL && !options->refuses_identity;
+}
+
+/* A renewal replaces the file, which must not happen to a link to it. */
+char *options_find_default_identity(const struct options *options)
+{
+    const char *dir = getenv("GABION_CONFIG_DIR"); /* NOLINT: one thread */
+    char path[PATH_MAX];
+
+    (void)snprintf(path, sizeof path, "%s/" MOUNT_SOURCE_IDENTITY,
+                   dir != NULL && *dir != '\0' ? dir : "/etc/gabion");
+    return lacks_identity(options) && access(path, R_OK) == 0
+               ? realpath(path, NULL)
+               : NULL;
+}
+
+int options_set_default_identity(struct options *options, const char *path)
+{
+    if (!lacks_identity(options)) {
+        return 0;
+    }
+    options->client.identity = strdup(path);
+    free(options->description);
+    options->description = option_list_describe(options);
+    return options->client.identity != NULL && options->description != NULL
+               ? 0
+               : -ENOMEM;
+}
+
+/* gabion-fstab-generator sets the variable in the units of fstab's lines. */
+static int apply_environment(struct options *options, struct errmsg *msg)
+{
+    const char *list = getenv("GABION_MOUNT_DEFAULTS"); /* NOLINT: one thread */
+    struct errmsg why = { "" };
+    int rc = list != NULL ? option_list_apply(options, list, NULL, &why) : 0;
+
+    if (rc != 0) {
+        errmsg_set(msg, "in GABION_MOUNT_DEFAULTS: %s", why.text);
     }
     return rc;
 }
@@ -171,6 +218,9 @@ static int interpret(struct options *options,
         return 0;
     }
     rc = take_positional(options, arguments, msg);
+    if (rc == 0) {
+        rc = apply_environment(options, msg);
+    }
     if (rc == 0) {
         rc = option_list_apply(options, list, "conf", msg);
     }

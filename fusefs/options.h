@@ -50,9 +50,10 @@ struct options {
     enum option_mode syncfs; /* OPTION_YES: even as a mount of type fuseblk */
     enum option_mode allow_idmap; /* see fusefs/idmap.h */
 
-    bool foreground;  /* -f */
-    bool allow_other; /* other users may access the mount */
-    bool nonempty;    /* hide its entries without a warning */
+    bool refuses_identity; /* identity=none */
+    bool foreground;       /* -f */
+    bool allow_other;      /* other users may access the mount */
+    bool nonempty;         /* hide its entries without a warning */
     bool stable_device;
     bool btime;
     bool auto_unmount;
@@ -65,9 +66,9 @@ struct options {
     bool wants_version;
 } REBUILT;
 
-/* Parse the arguments, then the configuration file, then the arguments again,
- * so that they take precedence. argv[0] decides whether -f has its mount(8)
- * meaning. `*options` is always set; release it with options_clear().
+/* Apply $GABION_MOUNT_DEFAULTS, then the configuration file, and then the
+ * arguments, so that these take precedence. argv[0] decides whether -f has its
+ * mount(8) meaning. `*options` is always set; release it with options_clear().
  * Errors: -EINVAL  described in `msg`
  *         -ENOENT, -EACCES ...  the file named by conf= cannot be read
  *         -ENOMEM */
@@ -85,6 +86,15 @@ MUST_CHECK int options_parse_in(struct options *options,
                                 char *const *argv,
                                 struct errmsg *msg);
 void options_clear(struct options *options);
+
+/* The canonical path of the default identity, owned by the caller. NULL if the
+ * options name an identity or refuse it, or if the file is not readable. */
+char *options_find_default_identity(const struct options *options);
+
+/* Use that file, unless the options name an identity or refuse it.
+ * Errors: -ENOMEM */
+MUST_CHECK int options_set_default_identity(struct options *options,
+                                            const char *path);
 
 /* The configuration file. The default one need not exist. */
 const char *options_conf_path(const struct options *options);

@@ -9,35 +9,14 @@
 #include <unistd.h>
 
 #include "common/config/setting.h"
-#include "fusefs/ops/options_request.h"
 #include "fusefs/option_list.h"
+
+#include "client/api/options_request.h"
 
 struct comparison {
     const char *wanted;  /* borrowed: as from option_list_describe() */
     const char *running; /* likewise */
 };
-
-/* The value of the setting, up to the end of its line; NULL if it has none. */
-static const char *find_value(const char *description, const char *name)
-{
-    size_t length = strlen(name);
-
-    for (const char *line = description; *line != '\0';) {
-        if (strncmp(line, name, length) == 0 && line[length] == '=') {
-            return line + length + 1;
-        }
-        line += strcspn(line, "\n");
-        line += *line != '\0';
-    }
-    return NULL;
-}
-
-static bool is_set(const char *description, const char *name)
-{
-    const char *value = find_value(description, name);
-
-    return value != NULL && *value == '1';
-}
 
 /* The kernel enforces "ro" on its own. mount(8) adds "relatime" from the
  * kernel's flags, whatever the client does. The others concern only a command.
@@ -57,16 +36,16 @@ static bool needs_no_client(const char *name)
 
 static bool can_apply(const struct comparison *comparison, const char *name)
 {
-    const char *wanted = find_value(comparison->wanted, name);
-    const char *running = find_value(comparison->running, name);
+    const char *wanted = options_request_find(comparison->wanted, name);
+    const char *running = options_request_find(comparison->running, name);
 
     if (wanted == NULL || needs_no_client(name)) {
         return true;
     }
     if (strcmp(name, "rw") == 0) { /* see MountOrigin.refuses_changes */
-        return is_set(comparison->wanted, "ro") ||
-               !is_set(comparison->running, "ro") ||
-               !is_set(comparison->running, "inotify");
+        return options_request_is_set(comparison->wanted, "ro") ||
+               !options_request_is_set(comparison->running, "ro") ||
+               !options_request_is_set(comparison->running, "inotify");
     }
     return running != NULL &&
            strncmp(wanted, running, strcspn(wanted, "\n") + 1) == 0;

@@ -4,50 +4,42 @@
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <systemd/sd-bus.h>
 #include <systemd/sd-daemon.h>
-#include <systemd/sd-login.h>
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "fusefs/manager.h"
 
-/* Unlike the system bus, this socket needs no D-Bus daemon. */
-#define MANAGER_ADDRESS "unix:path=/run/systemd/private"
+#define SCOPE_PREFIX "gabion-fusefs-"
 
 #define WAIT_MS 10000
 #define POLL_MS 5
 
 static bool is_in_session(void)
 {
-    char *unit = NULL;
-    bool is = sd_pid_get_unit(0, &unit) >= 0 &&
-              (strncmp(unit, "session-", strlen("session-")) == 0 ||
-               strncmp(unit, "user@", strlen("user@")) == 0);
+    return manager_is_in_unit(0, "session-") || manager_is_in_unit(0, "user@");
+}
 
-    free(unit);
-    return is;
+bool scope_is_own(void)
+{
+    return manager_is_in_unit(0, SCOPE_PREFIX);
 }
 
 /* Errors: those of sd-bus */
 static int start_scope(const char *description)
 {
     char name[64];
-    sd_bus *bus = NULL;
-    int rc = sd_bus_new(&bus);
+    sd_bus *bus;
+    int rc = manager_connect(WAIT_MS, &bus);
 
     /* The scope outlives this process after an upgrade, so a pid may recur. */
-    (void)snprintf(name, sizeof name, "gabion-fusefs-%d-%llx.scope",
+    (void)snprintf(name, sizeof name, SCOPE_PREFIX "%d-%llx.scope",
                    (int)getpid(), (unsigned long long)clock_mono_ms());
-    rc = rc < 0 ? rc : sd_bus_set_address(bus, MANAGER_ADDRESS);
-    rc = rc < 0 ? rc
-                : sd_bus_set_method_call_timeout(bus, WAIT_MS * UINT64_C(1000));
-    rc = rc < 0 ? rc : sd_bus_start(bus);
-    if (rc >= 0) {
+    if (rc == 0) {
         /* clang-format off */
-        rc = sd_bus_call_method(bus, NULL, "/org/freedesktop/systemd1",
-            "org.freedesktop.systemd1.Manager", "StartTransientUnit", NULL,
+        rc = sd_bus_call_method(bus, MANAGER_NAME, MANAGER_PATH,
+            MANAGER_INTERFACE, "StartTransientUnit", NULL,
             NULL, "ssa(sv)a(sa(sv))", name, "fail", 5,
             "Description", "s", description,
             "PIDs", "au", 1, (uint32_t)getpid(),

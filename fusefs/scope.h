@@ -8,8 +8,13 @@
  * The client of a mount unit or of a service stays in that unit. */
 #pragma once
 
+#include <stdbool.h>
+
 #include "common/err.h"
 
 /* Move this process, if root runs it in a login session of systemd. Call before
  * any other process is forked. Errors: described in `msg` */
 MUST_CHECK int scope_leave_session(const char *mountpoint, struct errmsg *msg);
+
+/* Whether this process is in such a scope. */
+bool scope_is_own(void);

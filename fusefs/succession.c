@@ -127,6 +127,30 @@ static int parse_with_kept_conf(struct succession *succession,
     return rc;
 }
 
+/* A default identity that is installed later is not for this mount. */
+static int apply_default_identity(struct succession *succession,
+                                  struct options *options,
+                                  struct errmsg *msg)
+{
+    Gabion__MountOrigin *origin = succession->origin;
+    char *found = !succession->is_successor
+                      ? options_find_default_identity(options)
+                      : NULL;
+    int rc = 0;
+
+    if (found != NULL) {
+        origin->default_identity = arena_strdup(&succession->arena, found);
+        free(found);
+    }
+    if (origin->default_identity[0] != '\0') {
+        rc = options_set_default_identity(options, origin->default_identity);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "out of memory");
+    }
+    return rc;
+}
+
 int succession_parse_options(struct succession *succession,
                              struct options *options,
                              struct errmsg *msg)
@@ -141,7 +165,7 @@ int succession_parse_options(struct succession *succession,
     } else if (rc != 0 && !is_first && succession->fds[SUCCESSION_PEER] < 0) {
         rc = parse_with_kept_conf(succession, options, msg);
     }
-    return rc;
+    return rc != 0 ? rc : apply_default_identity(succession, options, msg);
 }
 
 void succession_close_fd(struct succession *succession,

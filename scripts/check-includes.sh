@@ -19,7 +19,7 @@ node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,feed,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 commands=(cli cli/{output,admin})
-tool=(ctl/{util,host,tree,tree/trash,status,fsck,dashboard,notify,watch} ctl ctl/server)
+tool=(ctl/{util,host,setup,tree,tree/trash,status,fsck,dashboard,notify,watch} ctl ctl/server)
 transfer=(transfer/{stream,diff,apply,convert,carry,send,receive,store,archive,extract,mirror} transfer)
 
 sources() {
@@ -93,7 +93,7 @@ home 'microhttpd' '^(common/metrics_http\.c|(tests/unit/)?gateway/http/|ctl/dash
 home 'gnutls' '^gateway/http/exchange\.c'
 home 'expat' '^(gateway/protocol/xml_reader|transfer/store/s3_document)\.c'
 home 'curl' '^(gateway/events/webhook_client|transfer/store/s3_client)\.c'
-home 'systemd' '^(storaged/(journal|notify)\.c|fusefs/scope\.c|tests/sim/)'
+home 'systemd' '^(storaged/(journal|notify)\.c|fusefs/(manager|scope|syslog_forwarder)\.c|tests/sim/)'
 home 'fuse' '^(fusefs/|tests/bench/(hdd|limit))'
 home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/log/raft_log|tests/)'
 home 'raft\.h' '^storaged/raft/'

@@ -43,6 +43,7 @@ struct client_config {
     const char *snapdir;  /* borrowed: such as ".snapshots"; NULL: none */
     int64_t timeout_ms;   /* after which a call fails */
     bool hard;            /* calls wait until interrupted instead */
+    bool repeats_connect; /* so fs_connect() may time out in spite of `hard` */
     bool leases;          /* take exclusive leases of directories */
     int64_t writeback_ms; /* maximum age of dirty data */
     uint64_t cache_size;  /* bytes of memory for file data */

@@ -108,9 +108,11 @@ MUST_CHECK int fs_connect(const struct client_config *config,
  */
 int fs_disconnect(struct client *client);
 
-/* As fs_disconnect(), but after an error the client and its threads remain.
- * Ending them could take another timeout. */
-int fs_disconnect_at_exit(struct client *client);
+/* The two halves of fs_disconnect(), for a process that is about to exit. After
+ * an error it should omit the second, which could take another timeout. Until
+ * that, other threads may call fs_outage_find() and fs_outage_log_unsaved(). */
+int fs_finish(struct client *client);
+void fs_free(struct client *client);
 
 /* Fail all waiting lock requests with -EINTR. No other call may be in progress,
  * and no lock request or append may follow. fs_disconnect() does this, too. */

@@ -6,6 +6,10 @@
 
 #include "common/err.h"
 
+/* The name of the default identity of mounts, in /etc/gabion or in
+ * $GABION_CONFIG_DIR. It may be a symbolic link. */
+#define MOUNT_SOURCE_IDENTITY "client.pem"
+
 /* Split `source` into addresses ("host:port", IPv6 in brackets) and the
  * directory, without a '/' at either end, "" for the root. On success the
  * caller owns both: mount_source_free_seeds() and free(3).

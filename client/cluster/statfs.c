@@ -1,5 +1,6 @@
 #include "client/cluster/statfs.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -194,6 +195,23 @@ bool statfs_cache_has_classes(struct statfs_cache *cache)
     return has;
 }
 
+/* Errors: -ENOMEM */
+static int get_locked(struct statfs_cache *cache,
+                      uint32_t policy,
+                      struct statvfs *ret_stat)
+{
+    assert(cache->has_stat);
+    if (policy_class(policy) != DISK_CLASS_ANY ||
+        policy_class(policy_cold(policy)) != DISK_CLASS_ANY) {
+        int rc = policy != cache->policy ? sum_policy_locked(cache, policy) : 0;
+
+        *ret_stat = cache->of_policy;
+        return rc;
+    }
+    *ret_stat = cache->stat;
+    return 0;
+}
+
 int statfs_cache_get(struct statfs_cache *cache,
                      uint32_t policy,
                      struct statvfs *ret_stat)
@@ -206,16 +224,24 @@ int statfs_cache_get(struct statfs_cache *cache,
     while (cache->is_renewing && !cache->has_stat) {
         (void)pthread_cond_wait(&cache->renewed, &cache->lock);
     }
-    if (cache->has_stat &&
-        (policy_class(policy) != DISK_CLASS_ANY ||
-         policy_class(policy_cold(policy)) != DISK_CLASS_ANY)) {
-        int rc = policy != cache->policy ? sum_policy_locked(cache, policy) : 0;
+    return cache->has_stat ? get_locked(cache, policy, ret_stat) : cache->rc;
+}
 
-        *ret_stat = cache->of_policy;
-        return rc;
+int statfs_cache_get_last(struct statfs_cache *cache,
+                          uint32_t policy,
+                          struct statvfs *ret_stat)
+{
+    LOCK_GUARD(&cache->lock);
+    return cache->has_stat ? get_locked(cache, policy, ret_stat) : -ETIMEDOUT;
+}
+
+void statfs_cache_prime(struct statfs_cache *cache)
+{
+    LOCK_GUARD(&cache->lock);
+    if (!cache->is_renewing && !cache->has_stat) {
+        renew_locked(cache);
+        cache->queried_ms -= FRESH_MS;
     }
-    *ret_stat = cache->stat;
-    return cache->has_stat ? 0 : cache->rc;
 }
 
 /* ---------------------------------------------------------- room for writes */

@@ -60,6 +60,15 @@ MUST_CHECK int statfs_cache_get(struct statfs_cache *cache,
                                 uint32_t policy,
                                 struct statvfs *ret_stat);
 
+/* As statfs_cache_get(), but from the last result, however old, and without a
+ * query. Errors: -ETIMEDOUT there is none; -ENOMEM */
+MUST_CHECK int statfs_cache_get_last(struct statfs_cache *cache,
+                                     uint32_t policy,
+                                     struct statvfs *ret_stat);
+
+/* Fetch a first result for that function. It never counts as fresh. */
+void statfs_cache_prime(struct statfs_cache *cache);
+
 /* The bytes that can be written with `policy`, if need be with less redundancy;
  * UINT64_MAX if that is unknown. A result below `wanted` is never a cached one.
  * Waits for two seconds at most. */

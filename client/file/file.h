@@ -170,6 +170,12 @@ void file_store_discard(struct file_store *store, uint64_t ino);
 /* Whether any data is not yet committed. */
 bool file_store_has_unsaved(struct file_store *store);
 
+/* Call `visit`, with no lock held, for each file that has such data. */
+typedef void file_unsaved_cb(void *context, uint64_t ino, uint64_t n_bytes);
+void file_store_visit_unsaved(struct file_store *store,
+                              file_unsaved_cb *visit,
+                              void *context);
+
 /* Current memory use and read cache counters. */
 struct file_store_stats {
     uint64_t write_bytes; /* size of the buffers of data not yet durable */

@@ -322,18 +322,36 @@ void file_store_get_stats(struct file_store *store,
 
 /* ------------------------------------------------------------------- syncfs */
 
-static uint64_t count_pending(struct file_store *store)
+void file_store_visit_unsaved(struct file_store *store,
+                              file_unsaved_cb *visit,
+                              void *context)
 {
-    struct file_list list = file_list_collect(store, FILES_ALL_DIRTY);
-    uint64_t sum = 0;
+    struct file_list list = file_list_dirty(store);
 
     for (size_t i = 0; i < list.n; i++) {
         const struct file_view *view = file_view(list.files[i]);
+        uint64_t n_bytes;
 
-        LOCK_GUARD(view->lock);
-        sum += view->active->map.bytes + view->flushing->map.bytes;
+        (void)pthread_mutex_lock(view->lock);
+        n_bytes = view->active->map.bytes + view->flushing->map.bytes;
+        (void)pthread_mutex_unlock(view->lock);
+        visit(context, view->ino, n_bytes);
     }
     file_list_release(list);
+}
+
+/* A file_unsaved_cb. */
+static void add_bytes(void *sum, uint64_t ino, uint64_t n_bytes)
+{
+    (void)ino;
+    *(uint64_t *)sum += n_bytes;
+}
+
+static uint64_t count_pending(struct file_store *store)
+{
+    uint64_t sum = 0;
+
+    file_store_visit_unsaved(store, add_bytes, &sum);
     return sum;
 }
 

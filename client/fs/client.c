@@ -12,7 +12,9 @@
 #include "common/thread/cpu_load.h"
 #include "common/thread/thread_pool.h"
 
+#include "client/api/fs_outage.h"
 #include "client/api/fs_whole.h"
+#include "client/api/mount_overlap.h"
 #include "client/cluster/restrictions.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_handover.h"
@@ -44,7 +46,9 @@ static int find_cluster(struct client *client, struct errmsg *msg)
     struct cluster_query query = {
         .seeds = (const char *const *)settings->seeds,
         .n_seeds = settings->n_seeds,
-        .deadline_ms = settings->hard ? INT64_MAX : clock_mono_ms() + wait_ms,
+        .deadline_ms = settings->hard && !settings->repeats_connect
+                           ? INT64_MAX
+                           : clock_mono_ms() + wait_ms,
     };
     int rc = cluster_client_new(settings->identity, &client->rpc, msg);
 
@@ -430,6 +434,7 @@ int fs_connect(const struct client_config *config,
         return -ENOMEM;
     }
     client->config = *config;
+    (void)pthread_mutex_init(&client->known_root.lock, NULL);
     unsaved_init(&client->unsaved, config->ledger);
     client->is_interrupted = is_interrupted;
     /* The session's heartbeat thread uses the inode table. */
@@ -467,6 +472,14 @@ bool fs_is_read_only(const struct client *client)
     return client->is_read_only;
 }
 
+bool fs_find_overlap(const struct client *client,
+                     const char *mountpoint,
+                     struct mount_overlap *ret_overlap)
+{
+    return mount_overlap_find(&client->config, client->map, mountpoint,
+                              ret_overlap);
+}
+
 void fs_cancel_waits(struct client *client)
 {
     fs_appends_stop(client->appends);
@@ -484,6 +497,7 @@ static int flush_at_end(struct client *client)
     rc = fs_syncfs(client, &why);
     if (rc != 0) {
         log_error("unmounted with data loss reason=\"%s\"", why.text);
+        fs_outage_log_unsaved(client);
     }
     return rc;
 }
@@ -528,7 +542,7 @@ static int finish(struct client *client, bool awaits_writeback)
 
 /* In the reverse order of connect_all(). The session has ended, so the ops that
  * waited for dropped data are not sent (W2). */
-static void free_client(struct client *client)
+void fs_free(struct client *client)
 {
     if (client == NULL) {
         return;
@@ -557,6 +571,7 @@ static void free_client(struct client *client)
     name_cache_free(client->names);
     layout_cache_free(client->file_meta.ahead);
     unsaved_close(&client->unsaved);
+    (void)pthread_mutex_destroy(&client->known_root.lock);
     free(client);
 }
 
@@ -564,16 +579,11 @@ int fs_disconnect(struct client *client)
 {
     int rc = finish(client, true);
 
-    free_client(client);
+    fs_free(client);
     return rc;
 }
 
-int fs_disconnect_at_exit(struct client *client)
+int fs_finish(struct client *client)
 {
-    int rc = finish(client, false);
-
-    if (rc == 0) {
-        free_client(client);
-    }
-    return rc;
+    return finish(client, false);
 }

@@ -41,6 +41,13 @@
 #include "client/name/removal_series.h"
 #include "client/name/rename_guard.h"
 
+/* The last results of client/api/fs_outage.h; zeros if there is none. */
+struct known_root {
+    pthread_mutex_t lock; /* guards all below; no other is taken under it */
+    struct fs_attr snapshot_attr;
+    struct statvfs space;
+} CACHED;
+
 /* All members are owned, and set for the lifetime of the client. */
 struct client {
     struct client_config config REBUILT; /* its strings are borrowed */
@@ -86,8 +93,9 @@ struct client {
     struct announcer announcer HINT;
     uint64_t root REBUILT; /* inode number of the mounted directory */
     struct inode *root_inode REBUILT; /* counted: `root` is never looked up */
-    unsigned root_depth CACHED;       /* depth of `root` in the filesystem */
-    bool is_read_only CACHED;         /* the cluster grants read-only access */
+    struct known_root known_root CACHED;
+    unsigned root_depth CACHED;   /* depth of `root` in the filesystem */
+    bool is_read_only CACHED;     /* the cluster grants read-only access */
     Gabion__Squash squash CACHED; /* what the nodes do with this client's ids */
     bool is_squashed CACHED; /* root squash: see cluster/meta/root_only.h */
     /* Atomic: the cluster's limit on this client's calls per second; 0:

@@ -1,8 +1,10 @@
 /* Opens the client's session, and passes its events to the other components. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "cluster/meta/ino.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
@@ -15,6 +17,9 @@
 #include "client/name/inspect_cache.h"
 #include "client/quota/quota_inherited.h"
 #include "client/quota/quotas.h"
+
+/* How long to try each replica, to find out why a session cannot be opened. */
+#define EXPLAIN_MS 1000
 
 /* session_config.is_open */
 static bool is_open(void *context, uint64_t ino)
@@ -431,12 +436,44 @@ static void arrived(void *context, const uint64_t *inos, size_t n)
     inode_deferred_done(client->inodes, inos, n);
 }
 
+/* The seed has replied, but the map may give the nodes other addresses, such as
+ * names that this machine cannot resolve. */
+static void explain_no_quorum(struct client *client, struct errmsg *msg)
+{
+    const struct cluster_shard *shard = &client->map->shards[0];
+    struct errmsg why = { "" };
+    int rc = 0;
+
+    for (size_t i = 0; i < shard->n_replicas && rc == 0; i++) {
+        const struct cluster_query query = {
+            .nodes = cluster_map_node(client->map, shard->replicas[i]),
+            .n_seeds = 1,
+            .cluster = client->map->id,
+            .deadline_ms = clock_mono_ms() + EXPLAIN_MS,
+        };
+        struct cluster_map *map = NULL;
+
+        assert(query.nodes != NULL);
+        rc = cluster_client_get_map(client->rpc, &query, &map, &why);
+        cluster_map_unref(map);
+    }
+    if (rc != 0) {
+        errmsg_set(msg,
+                   "%s; the metadata needs a quorum of the nodes, at the "
+                   "addresses in the cluster map",
+                   why.text);
+    }
+}
+
 int client_open_session(struct client *client, struct errmsg *msg)
 {
     char host[256] = "";
     struct session_config session = {
         .meta = client->meta,
         .host = host,
+        .open_deadline_ms = client->config.repeats_connect
+                                ? clock_mono_ms() + client->config.timeout_ms
+                                : 0,
         .wants_grants = client_has_leases(client),
         .is_open = is_open,
         .is_referenced = is_referenced,
@@ -472,6 +509,8 @@ int client_open_session(struct client *client, struct errmsg *msg)
     rc = session_open(&session, &client->session, msg);
     if (rc == 0) {
         session_set_relocate(client->session, relocate);
+    } else if (rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
+        explain_no_quorum(client, msg);
     }
     return rc;
 }

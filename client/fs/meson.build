@@ -26,6 +26,7 @@ client_sources += files(
   'fs_cache.c',
   'fs_cache_name.c',
   'fs_known.c',
+  'fs_outage.c',
   'fs_sync.c',
   'client_map.c',
   'client_session.c',

@@ -734,7 +734,8 @@ int session_open(const struct session_config *config,
         return -ENOMEM;
     }
     init_session(session, config);
-    rc = submit_open(session, NUMBERING_SHARD, 0, 0, &number);
+    rc = submit_open(session, NUMBERING_SHARD, 0, config->open_deadline_ms,
+                     &number);
     if (rc != 0) {
         describe_refusal(rc, msg);
         session_free(session);

@@ -33,6 +33,7 @@ struct session_config {
     struct meta_client *meta; /* borrowed for the life of the session, which
                                  sets its attach callback */
     const char *host;         /* for display; copied */
+    int64_t open_deadline_ms; /* as in meta_submission, for session_open() */
     bool wants_grants;        /* the client defers changes: session_promise.h */
     /* Whether an inode that has lost its last name is in use here. If not, it
      * must not be opened again. Called frequently by the worker. */
@@ -302,10 +303,20 @@ uint64_t session_commit_position(struct session *session,
 /* The number of deferred ops that have not reached their shards. */
 size_t session_n_deferred(struct session *session);
 
+/* List up to `max` different inodes that those ops affect. Returns their
+ * number. */
+size_t session_list_deferred(struct session *session,
+                             uint64_t *ret_inos,
+                             size_t max);
+
 /* Whether any shard is unreachable: it has not replied to heartbeats or
  * deferred ops for longer than an election takes, or the last attempt to send
  * its deferred ops failed, even if only by interruption. */
 bool session_has_unreachable_shard(struct session *session);
+
+/* Whether the latest heartbeat has found no leader of the shard, and none has
+ * done so for longer than an election takes. Takes no lock. */
+bool session_is_down(const struct session *session, uint32_t shard);
 
 /* If any shard has been unresponsive for longer than an election takes, list
  * the shards that have replied recently, which can be flushed without delay.

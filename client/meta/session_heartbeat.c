@@ -1,6 +1,7 @@
 /* The session's background worker. It sends heartbeats, tracks the inodes that
  * have lost their last name, and prefetches inode numbers. An unresponsive
  * shard must not delay the heartbeats to the others for long. */
+#include <assert.h>
 #include <errno.h>
 #include <sys/param.h>
 
@@ -157,6 +158,18 @@ static int64_t regular_pause_ms(const struct session_shard *shard,
     return period_ms - (now_ms + phase_ms) % period_ms;
 }
 
+static void note_outage_locked(struct session_shard *shard, int rc)
+{
+    shard->is_down = (rc == -ETIMEDOUT || rc == -EHOSTUNREACH) &&
+                     session_overdue_ms_locked(shard) > SESSION_UNREACHABLE_MS;
+}
+
+bool session_is_down(const struct session *session, uint32_t shard)
+{
+    assert(shard < SHARDS_MAX);
+    return session->shards[shard].is_down;
+}
+
 /* Schedule the next heartbeat. */
 static void set_next_beat(struct session *session,
                           struct session_shard *shard,
@@ -169,6 +182,7 @@ static void set_next_beat(struct session *session,
 
     LOCK_GUARD(&session->lock);
     session_order_note_beat_locked(shard, beat->rc == 0 || beat->rc == -ESTALE);
+    note_outage_locked(shard, beat->rc);
     if (beat->rc == 0 && !session->is_evicted) {
         if (beat->reply->expiry_ms > 0) {
             shard->expiry_ms = beat->reply->expiry_ms;
@@ -391,6 +405,7 @@ static void attach_again(struct session *session, uint32_t index)
     if (rc != 0) {
         LOCK_GUARD(&session->lock);
         session_order_note_beat_locked(&session->shards[index], false);
+        note_outage_locked(&session->shards[index], rc);
         session->shards[index].next_beat_ms = clock_mono_ms() + RETRY_MS;
     }
 }

@@ -76,6 +76,7 @@ struct session_shard {
     _Atomic uint32_t n_writers CACHED; /* see session_n_writers() */
     int64_t next_beat_ms HINT; /* when the worker next serves this shard */
     struct session_beats beats HINT;
+    _Atomic bool is_down CACHED;           /* see session_is_down() */
     bool may_be_attached SAVED_AS(number); /* an attaching op has been sent */
 
     /* Ops that wait to be sent: see session_defer.c. */

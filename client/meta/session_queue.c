@@ -67,6 +67,42 @@ size_t session_n_deferred(struct session *session)
     return n;
 }
 
+/* Returns the new length of the list. */
+static size_t add_inodes(const struct deferred *deferred,
+                         uint64_t *inos,
+                         size_t n,
+                         size_t max)
+{
+    for (size_t i = 0; i < SESSION_OP_INODES_MAX && n < max; i++) {
+        bool is_new = deferred->inos[i] != 0;
+
+        for (size_t j = 0; j < n && is_new; j++) {
+            is_new = inos[j] != deferred->inos[i];
+        }
+        if (is_new) {
+            inos[n++] = deferred->inos[i];
+        }
+    }
+    return n;
+}
+
+size_t session_list_deferred(struct session *session,
+                             uint64_t *ret_inos,
+                             size_t max)
+{
+    const struct deferred *deferred;
+    size_t n = 0;
+
+    LOCK_GUARD(&session->lock);
+    for (size_t i = 0; i < session->n_shards; i++) {
+        TAILQ_FOREACH (deferred, &session->shards[i].queue, link) {
+            n = add_inodes(deferred, ret_inos, n, max);
+        }
+    }
+    assert(n <= max);
+    return n;
+}
+
 uint64_t session_last_deferred(struct session *session)
 {
     LOCK_GUARD(&session->lock);

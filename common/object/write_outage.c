@@ -204,6 +204,7 @@ static void examine(const struct object_writer *writer,
     }
     if (outage->n_needed == 0) {
         outage->n_up = UINT32_MAX;
+        outage->is_blocking = false;
         outage->has_timed_out = false;
     }
     outage->n_needed = MAX(outage->n_needed, n_needed);
@@ -256,6 +257,7 @@ static int decide(const struct object_writer *writer,
     if (!lacks_locked(writer, outage, &can_narrow)) {
         return 0;
     }
+    outage->is_blocking = !can_narrow;
     if (can_narrow) {
         return is_steady_locked(outage) ? -ERR_TOO_WIDE : 0;
     }
@@ -318,6 +320,21 @@ enum write_outage_effect write_outage_effect(struct objio *objio,
     return objio->may_narrow && policy_narrow(&narrow, outage->n_up)
                ? OUTAGE_NARROWS
                : OUTAGE_BLOCKS;
+}
+
+size_t write_outage_list_awaited(struct objio *objio,
+                                 uint32_t ret_nodes[PLACEMENT_WIDTH_MAX])
+{
+    LOCK_GUARD(&objio->outage_lock);
+    for (uint32_t i = 0; i < DISK_CLASSES; i++) {
+        const struct write_outage *outage = outage_of(objio, i);
+
+        if (outage->n_needed != 0 && outage->is_blocking) {
+            memcpy(ret_nodes, outage->down, sizeof outage->down);
+            return outage->n_down;
+        }
+    }
+    return 0;
 }
 
 int write_outage_check(const struct object_writer *writer)

@@ -28,7 +28,8 @@ struct write_outage {
     int64_t changed_ms;  /* of n_up */
     int64_t probed_ms;   /* the nodes that are down */
     int64_t examined_ms; /* a whole list */
-    bool has_timed_out;  /* a put or sync has waited for it in vain */
+    bool is_blocking;    /* a put or sync has had to wait for it */
+    bool has_timed_out;  /* one has done so in vain */
 };
 
 /* Set whether narrower codes may be used. Initially false. */
@@ -48,6 +49,11 @@ enum write_outage_effect {
 enum write_outage_effect write_outage_effect(struct objio *objio,
                                              const struct objio_policy *policy,
                                              struct errmsg *msg);
+
+/* If a put or sync has had to wait for an outage that has not been seen to end,
+ * list the nodes that are down. Returns their number. Sends no request. */
+size_t write_outage_list_awaited(struct objio *objio,
+                                 uint32_t ret_nodes[PLACEMENT_WIDTH_MAX]);
 
 /* ------------------------------------------------- for the writer's own use */
 

@@ -305,36 +305,58 @@ static size_t read_memory(uint32_t tid,
 }
 
 /* The flags follow the path. openat2(2) has their address there. */
-static bool opens_to_create(uint32_t tid,
-                            const struct call *call,
-                            unsigned index)
+/* Whether an open(2) whose path is the argument `index` has one of the flags.
+ */
+static bool opens_with(uint32_t tid,
+                       const struct call *call,
+                       unsigned index,
+                       uint64_t wanted)
 {
     uint64_t flags = call->arguments[index + 1];
 
     return (call->number != SYS_openat2 ||
             read_memory(tid, flags, &flags, sizeof flags) == sizeof flags) &&
-           (flags & O_CREAT) != 0;
+           (flags & wanted) != 0;
+}
+
+/* Read the thread's call. Returns NULL unless it is in that table. */
+static const struct path_argument *read_path_call(uint32_t tid,
+                                                  struct call *ret_call)
+{
+    size_t n = sizeof path_arguments / sizeof *path_arguments;
+
+    if (!read_call(tid, ret_call)) {
+        return NULL;
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (path_arguments[i].number == ret_call->number) {
+            return &path_arguments[i];
+        }
+    }
+    return NULL;
+}
+
+bool caller_opens_to_write(uint32_t tid)
+{
+    struct call call = { .number = 0 };
+    const struct path_argument *found = read_path_call(tid, &call);
+
+    return found != NULL && found->use == PATH_OPENED &&
+           opens_with(tid, &call, found->index, O_WRONLY | O_RDWR);
 }
 
 bool caller_path(uint32_t tid, struct caller_path *ret_path)
 {
-    const struct path_argument *found = NULL;
     struct call call = { .number = 0 };
+    const struct path_argument *found = read_path_call(tid, &call);
     size_t n;
 
-    if (!read_call(tid, &call)) {
-        return false;
-    }
-    for (size_t i = 0; i < sizeof path_arguments / sizeof *found; i++) {
-        found = path_arguments[i].number == call.number ? &path_arguments[i]
-                                                        : found;
-    }
     if (found == NULL) {
         return false;
     }
     ret_path->is_created = found->use == PATH_CREATED ||
                            (found->use == PATH_OPENED &&
-                            opens_to_create(tid, &call, found->index));
+                            opens_with(tid, &call, found->index, O_CREAT));
     ret_path->directory =
         found->has_directory ? (int)call.arguments[found->index - 1] : AT_FDCWD;
     n = read_memory(tid, call.arguments[found->index], ret_path->text,

@@ -4,6 +4,8 @@
 #include <linux/fuse.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
@@ -32,6 +34,7 @@ struct inflight {
     pthread_mutex_t lock; /* guards all below, and the entries */
     pthread_cond_t ended; /* an abandoned request has ended */
     struct entry *newest; /* owned */
+    int report_fd; /* borrowed: see inflight_report_callers(); -1: none */
     size_t n_entries;
     size_t n_abandoned; /* also read atomically without the lock */
     size_t n_signaled;  /* also read atomically without the lock */
@@ -132,6 +135,45 @@ bool inflight_has(struct inflight *table, uint32_t opcode, uint64_t node)
     return false;
 }
 
+int64_t inflight_oldest_ms(struct inflight *table)
+{
+    int64_t age_ms = -1;
+
+    if (table != NULL) {
+        LOCK_GUARD(&table->lock);
+        int64_t now_ms = clock_mono_ms();
+
+        for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+            age_ms = MAX(age_ms, now_ms - e->since_ms);
+        }
+    }
+    return age_ms;
+}
+
+/* A caller that a full pipe leaves out is reported with its next request. */
+static void report_locked(const struct inflight *table,
+                          const struct entry *entry)
+{
+    const uint32_t *tid = &entry->request.tid;
+
+    if (table->report_fd >= 0 && *tid != 0) {
+        ssize_t n = write(table->report_fd, tid, sizeof *tid);
+
+        (void)n;
+    }
+}
+
+void inflight_report_callers(struct inflight *table, int fd)
+{
+    if (table != NULL) {
+        LOCK_GUARD(&table->lock);
+        table->report_fd = fd;
+        for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+            report_locked(table, e);
+        }
+    }
+}
+
 int inflight_add(struct inflight *table, const struct inflight_request *request)
 {
     struct entry *entry;
@@ -148,6 +190,7 @@ int inflight_add(struct inflight *table, const struct inflight_request *request)
     entry->older = table->newest;
     table->newest = entry;
     table->n_entries++;
+    report_locked(table, entry);
     (void)pthread_mutex_unlock(&table->lock);
     worker_wake_in(&table->watchdog, TICK_MS);
     added = entry;
@@ -440,6 +483,7 @@ int inflight_new(const struct inflight_config *config,
         return -ENOMEM;
     }
     table->config = *config;
+    table->report_fd = -1;
     (void)pthread_mutex_init(&table->lock, NULL);
     (void)pthread_cond_init(&table->ended, NULL);
     rc = worker_start(&table->watchdog, "inflight", check_callers, table, 0);

@@ -82,6 +82,13 @@ size_t inflight_recall_waits(struct inflight *table);
 bool inflight_has_caller(struct inflight *table, uint32_t tid);
 bool inflight_has(struct inflight *table, uint32_t opcode, uint64_t node);
 
+/* For how long the oldest request has been in the table; -1: it is empty. */
+int64_t inflight_oldest_ms(struct inflight *table);
+
+/* Write the uint32_t id of each visible caller to the non-blocking pipe `fd`:
+ * now for the present requests, and later for each new one. -1 ends that. */
+void inflight_report_callers(struct inflight *table, int fd);
+
 /* The kernel has sent INTERRUPT. Returns whether the request is known. */
 bool inflight_interrupt(struct inflight *table, uint64_t unique);
 

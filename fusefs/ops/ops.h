@@ -32,6 +32,10 @@ struct ops_context {
     void (*upgrade)(void *context, fuse_req_t req);
     /* umount(8) is about to unmount. It gets channel.context too. */
     void (*expect_unmount)(void *context);
+    /* Its flush has failed with `rc`. This too gets channel.context. */
+    void (*refuse_unmount)(void *context, int rc);
+    /* Whether a bind mount shows this path from the root. Likewise. */
+    bool (*is_bound)(void *context, const char *path);
     const char *options REBUILT; /* borrowed: see options_request.h; or NULL */
     struct ledger *ledger REBUILT; /* borrowed; may be NULL */
     struct errmsg damage;          /* why a crash has lost changes; or empty */

@@ -5,6 +5,8 @@
 #include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/ops.h"
 
+#include "client/api/fs_outage.h"
+
 _Static_assert(FS_SET_MODE == FUSE_SET_ATTR_MODE &&
                    FS_SET_UID == FUSE_SET_ATTR_UID &&
                    FS_SET_GID == FUSE_SET_ATTR_GID &&
@@ -33,27 +35,41 @@ static void reply_alias_attr(void *req, int rc, const struct fs_attr *attr)
                rc == 0 ? &(struct fs_attr){ .stat = attr->stat } : NULL);
 }
 
+/* Whether the root of a bind mount gets the same replies in an outage as the
+ * root of the mount itself. */
+static bool is_cut_off_bind(fuse_req_t req, uint64_t ino)
+{
+    const struct ops_context *ops = ops_context(req);
+    char path[PATH_MAX];
+
+    return fs_outage_covers(ops->client, ino, path) &&
+           ops->is_bound(ops->channel.context, path);
+}
+
 /* The kernel passes a handle when it is about to read or seek. */
 void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
     uint64_t ino = ops_ino(client, node);
+    uint32_t thread = (uint32_t)fuse_req_ctx(req)->pid;
     fs_attr_cb *reply = alias_is(node) ? reply_alias_attr : reply_attr;
     struct fs_attr attr;
 
     if (channel_is_statx()) {
         reply = alias_is(node) ? ops_reply_alias_statx : ops_reply_statx;
     }
-    if (fs_is_snapshot(ino)) {
+    if (fs_is_snapshot(ino) && node != FUSE_ROOT_ID) {
         reply(req, fs_snapshot_getattr(client, ino, &attr), &attr);
         return;
     }
-    if (echo_reply_serve(req, ino)) {
+    if (!fs_is_snapshot(ino) && echo_reply_serve(req, ino)) {
         return;
     }
-    if (fi == NULL) {
-        uint32_t thread = (uint32_t)fuse_req_ctx(req)->pid;
-
+    if (node == FUSE_ROOT_ID) {
+        fs_outage_stat_root(client, thread, reply, req);
+    } else if (fi == NULL && is_cut_off_bind(req, ino)) {
+        fs_outage_stat_last(client, ino, reply, req);
+    } else if (fi == NULL) {
         fs_cache_note_use(client, thread, ino);
         fs_cache_stat(client, thread, ino, reply, req);
     } else {
@@ -125,12 +141,16 @@ void ops_statfs(fuse_req_t req, fuse_ino_t node)
     struct client *client = ops_begin(req);
     struct statvfs stat;
     uint64_t ino = ops_ino(client, node);
-    int rc = caller_is_umount((uint32_t)fuse_req_ctx(req)->pid)
-                 ? -EOPNOTSUPP
-                 : fs_statfs(client, fs_is_snapshot(ino) ? 0 : ino, &stat);
+    int rc = -EOPNOTSUPP;
 
-    if (rc == -EOPNOTSUPP) {
+    if (caller_is_umount((uint32_t)fuse_req_ctx(req)->pid)) {
         ops_context(req)->expect_unmount(ops_context(req)->channel.context);
+    } else if (node == FUSE_ROOT_ID) {
+        rc = fs_outage_statfs_root(client, &stat);
+    } else if (is_cut_off_bind(req, ino)) {
+        rc = fs_outage_statfs_last(client, ino, &stat);
+    } else {
+        rc = fs_statfs(client, fs_is_snapshot(ino) ? 0 : ino, &stat);
     }
     if (rc != 0) {
         ops_reply_error(req, rc);

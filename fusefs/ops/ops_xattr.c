@@ -7,8 +7,9 @@
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/flush_request.h"
 #include "fusefs/ops/ops.h"
-#include "fusefs/ops/options_request.h"
 #include "fusefs/ops/upgrade_request.h"
+
+#include "client/api/options_request.h"
 
 #define ROOT_PREFIX "trusted."
 
@@ -73,12 +74,16 @@ static void flush_for_unmount(fuse_req_t req,
                               struct client *client,
                               size_t size)
 {
+    const struct ops_context *ops = ops_context(req);
     struct errmsg text = { "" };
+    int rc = fs_syncfs(client, &text);
 
-    if (fs_syncfs(client, &text) == 0) {
+    if (rc != 0) {
+        ops->refuse_unmount(ops->channel.context, rc);
+    } else {
         struct stat namespace = { 0 };
 
-        ops_context(req)->expect_unmount(ops_context(req)->channel.context);
+        ops->expect_unmount(ops->channel.context);
         (void)stat("/proc/self/ns/pid", &namespace);
         errmsg_set(&text, FLUSH_REPLY_FORMAT, (int)getpid(),
                    (unsigned long long)namespace.st_ino);

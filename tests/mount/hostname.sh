@@ -1,7 +1,7 @@
 #!/bin/bash
 # Each machine's /etc/hosts maps its own name to 127.0.1.1, as on Debian. The nodes
 # reach each other nevertheless, also on the port for joining. A node without an
-# identity stays on loopback.
+# identity stays on loopback. A mount names a host that it cannot resolve.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 
@@ -39,6 +39,20 @@ start_node 2
 for host in $hosts; do
     wait_until 60 is_healthy_from "$host" || fail "seen from host$host: $(cat "$work/status")"
 done
+
+# A machine that knows only the numeric address learns which name it lacks, also with `hard`.
+echo '127.0.0.1 localhost' >"$work/no_names"
+echo 'hosts: files' >"$work/nsswitch.conf"
+# shellcheck disable=SC2016
+mount_without_names=(unshare --mount sh -c 'mount --bind "$0/no_names" /etc/hosts &&
+    mount --bind "$0/nsswitch.conf" /etc/nsswitch.conf && exec "$@"' "$work"
+    "$build/fusefs/gabion-fusefs" 10.77.0.1:/ "$mnt" -o "identity=$work/etc1/admin.pem,timeout=1s")
+! inside 2 "${mount_without_names[@]}" 2>"$work/said" || fail "a mount without the names of the nodes"
+grep -q "^gabion-fusefs: .*host[12]:7700.*cannot be resolved" "$work/said" || fail "wrong cause: $(cat "$work/said")"
+nsenter --net="$(network_of 2)" "${mount_without_names[@]}" -f -o hard 2>"$work/said" &
+loads=($!)
+wait_until 30 grep -q "retrying.*host[12]:7700.*cannot be resolved" "$work/said" || fail "a hard mount gives no reason"
+kill "${loads[0]}"
 
 # start_plain HOST-NAME: node 2 alone, without an identity
 start_plain() {

@@ -110,6 +110,8 @@ check_files "during the outage"
 fail_at_once write
 grep -q "too few nodes are reachable to store file data policy=ec:4+2 needed=5 reachable=4" "$log" ||
     fail "the log has no reason"
+wait_until 30 grep -q "waiting for enough nodes to write data; unreachable are .*:$((port + 5))" "$log" ||
+    fail "the log does not show what the mount waits for"
 
 echo "and so does only the first call to a shard without a quorum"
 signal_nodes KILL 3 4 ${SIGNAL:+5 6}

@@ -420,6 +420,26 @@ START_TEST(arguments_win_over_the_file)
 }
 END_TEST
 
+START_TEST(the_file_and_arguments_win_over_the_environment)
+{
+    struct options options;
+    struct errmsg msg;
+
+    write_conf("[client]\nretry = 2s\nidentity = /etc/a.pem\n");
+    ck_assert_int_eq(
+        setenv("GABION_MOUNT_DEFAULTS", "respawn,retry=infinity,hard", 1), 0);
+    ck_assert_int_eq(
+        parse_with_conf(",respawn=no,identity=none", &options, &msg), 0);
+    ck_assert_int_eq(unsetenv("GABION_MOUNT_DEFAULTS"), 0);
+    ck_assert(options.client.hard);
+    ck_assert_int_eq(options.retry_ms, 2000);
+    ck_assert(!options.respawn);
+    ck_assert_int_eq(options_set_default_identity(&options, "/etc/b.pem"), 0);
+    ck_assert_ptr_null(options.client.identity);
+    options_clear(&options);
+}
+END_TEST
+
 START_TEST(unknown_keys_in_the_file_are_refused)
 {
     struct options options;
@@ -456,6 +476,7 @@ int main(void)
     tcase_add_test(tcase, letters_mean_what_mount_says_when_it_calls);
     tcase_add_test(tcase, the_last_of_sync_and_async_counts);
     tcase_add_test(tcase, arguments_win_over_the_file);
+    tcase_add_test(tcase, the_file_and_arguments_win_over_the_environment);
     tcase_add_test(tcase, unknown_keys_in_the_file_are_refused);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

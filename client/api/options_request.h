@@ -1,0 +1,34 @@
+/* The request with which a command learns the options of a running mount.
+ *
+ * getxattr(2) of OPTIONS_REQUEST_XATTR on the root of the mount returns a line
+ * NAME=VALUE for each option, in which a flag is 0 or 1. Mounts of 0.5.0 and
+ * earlier have no such attribute. */
+#pragma once
+
+#include <stdbool.h>
+#include <string.h>
+
+#define OPTIONS_REQUEST_XATTR "system.gabion.options"
+
+/* The value of the option, up to the end of its line; NULL if it has none. */
+static inline const char *options_request_find(const char *reply,
+                                               const char *name)
+{
+    size_t length = strlen(name);
+
+    for (const char *line = reply; *line != '\0';) {
+        if (strncmp(line, name, length) == 0 && line[length] == '=') {
+            return line + length + 1;
+        }
+        line += strcspn(line, "\n");
+        line += *line != '\0';
+    }
+    return NULL;
+}
+
+static inline bool options_request_is_set(const char *reply, const char *name)
+{
+    const char *value = options_request_find(reply, name);
+
+    return value != NULL && *value == '1';
+}

@@ -1,0 +1,369 @@
+#include "client/api/fs_outage.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "cluster/map/topology.h"
+#include "common/object/write_outage.h"
+#include "common/thread/lock_guard.h"
+
+#include "client/api/fs_snapshot.h"
+#include "client/fs/fs_impl.h"
+#include "client/inode/inode_pages.h"
+
+/* How many files, and how many inodes of deferred ops, the log names. */
+#define NAMED_MAX 100u
+
+/* The client whose root this thread is fetching, if that result can be done
+ * without. Borrowed. */
+static _Thread_local const struct client *fetching;
+
+/* ---------------------------------------------------------- what is missing */
+
+/* The addresses, separated by commas, as far as they fit. */
+static struct errmsg list_addresses(const struct cluster_map *map,
+                                    const uint32_t *ids,
+                                    size_t n)
+{
+    struct errmsg list = { "" };
+
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_node *node = cluster_map_node(map, ids[i]);
+        size_t length = strlen(list.text);
+
+        if (node != NULL) {
+            (void)snprintf(list.text + length, sizeof list.text - length,
+                           "%s%s", length > 0 ? ", " : "", node->address);
+        }
+    }
+    return list;
+}
+
+static bool find_shard(const struct client *client,
+                       const struct cluster_map *map,
+                       struct errmsg *msg)
+{
+    for (uint32_t i = 0; i < map->n_shards; i++) {
+        const struct cluster_shard *shard = &map->shards[i];
+
+        if (session_is_down(client->session, i)) {
+            errmsg_set(
+                msg, "a quorum of metadata shard %" PRIu32 " on %s", i,
+                list_addresses(map, shard->replicas, shard->n_replicas).text);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The end of an outage is noticed only while there is something to write. */
+static bool find_nodes(const struct client *client,
+                       const struct cluster_map *map,
+                       struct errmsg *msg)
+{
+    uint32_t ids[PLACEMENT_WIDTH_MAX];
+    size_t n = file_store_has_unsaved(client->files)
+                   ? write_outage_list_awaited(client->objio, ids)
+                   : 0;
+
+    if (n > 0) {
+        errmsg_set(msg, "enough nodes to write data; unreachable are %s",
+                   list_addresses(map, ids, n).text);
+    }
+    return n > 0;
+}
+
+bool fs_outage_find(struct client *client, struct errmsg *msg)
+{
+    struct cluster_map *map = map_watch_newest(client->watch);
+    bool is_found =
+        find_shard(client, map, msg) || find_nodes(client, map, msg);
+
+    cluster_map_unref(map);
+    return is_found;
+}
+
+/* -------------------------------------------------------- what is not saved */
+
+struct unsaved_files {
+    const struct client *client; /* borrowed */
+    size_t n;
+};
+
+static void find_path(const struct client *client,
+                      uint64_t ino,
+                      char ret_path[PATH_MAX])
+{
+    if (ino == client->root) {
+        memcpy(ret_path, ".", sizeof ".");
+    } else {
+        inode_name_path(client->inodes, ino, ret_path, PATH_MAX);
+    }
+}
+
+/* A file_unsaved_cb. */
+static void log_file(void *context, uint64_t ino, uint64_t n_bytes)
+{
+    struct unsaved_files *files = context;
+    char path[PATH_MAX];
+
+    if (files->n++ < NAMED_MAX) {
+        find_path(files->client, ino, path);
+        log_error("data is not saved bytes=%" PRIu64 " inode=%ju path=\"%s\"",
+                  n_bytes, (uintmax_t)fs_st_ino(files->client, ino), path);
+    }
+}
+
+void fs_outage_log_unsaved(struct client *client)
+{
+    struct unsaved_files files = { client, 0 };
+    uint64_t inos[NAMED_MAX];
+    size_t n_inos = session_list_deferred(client->session, inos, NAMED_MAX);
+    size_t n_ops = session_n_deferred(client->session);
+    char path[PATH_MAX];
+
+    file_store_visit_unsaved(client->files, log_file, &files);
+    for (size_t i = 0; i < n_inos; i++) {
+        find_path(client, inos[i], path);
+        log_error("a change is not saved inode=%ju path=\"%s\"",
+                  (uintmax_t)fs_st_ino(client, inos[i]), path);
+    }
+    if (files.n > NAMED_MAX || n_inos == NAMED_MAX) {
+        log_error("that list is incomplete files=%zu changes=%zu", files.n,
+                  n_ops);
+    }
+}
+
+/* ----------------------------------------------------------------- the root */
+
+static bool is_cut_off(const struct client *client)
+{
+    return session_is_down(client->session,
+                           meta_client_shard(client->meta, client->root));
+}
+
+bool fs_outage_ends_wait(void)
+{
+    return fetching != NULL && is_cut_off(fetching);
+}
+
+/* The root of a snapshot never changes. */
+static int get_snapshot_root(struct client *client, struct fs_attr *ret_attr)
+{
+    struct known_root *known = &client->known_root;
+    struct fs_attr last;
+    int rc;
+
+    (void)pthread_mutex_lock(&known->lock);
+    last = known->snapshot_attr;
+    (void)pthread_mutex_unlock(&known->lock);
+    fetching = last.stat.st_mode != 0 ? client : NULL;
+    rc = fs_outage_ends_wait()
+             ? -EINTR
+             : fs_snapshot_getattr(client, client->snapshot_root, ret_attr);
+    if (rc == 0) {
+        LOCK_GUARD(&known->lock);
+        known->snapshot_attr = *ret_attr;
+    } else if (fs_outage_ends_wait()) {
+        *ret_attr = last;
+        rc = 0;
+    }
+    fetching = NULL;
+    return rc;
+}
+
+struct stat_result {
+    struct client *client; /* borrowed */
+    struct inode *inode;   /* borrowed */
+    Gabion__Attr attr;
+    fs_attr_cb *done;
+    void *context;
+};
+
+static void finish_stat(const void *argument)
+{
+    const struct stat_result *result = argument;
+    struct fs_attr attr;
+
+    fs_fill_attr(result->client, result->inode, &result->attr, ATTR_FOR_STAT,
+                 &attr);
+    result->done(result->context, 0, &attr);
+}
+
+static void reply_stat(const struct stat_result *result)
+{
+    if (inode_info(result->inode).n_open > 0) {
+        inode_pages_sync(result->inode, finish_stat, result, sizeof *result);
+    } else {
+        finish_stat(result);
+    }
+}
+
+/* The kernel requests the attributes of an open directory to revalidate its
+ * listing, which must not be served without a lease. */
+static Gabion__Attr take_last_attr(struct inode *inode)
+{
+    if (inode_info(inode).n_open > 0) {
+        inode_pages_mark_stale(inode, 0);
+    }
+    return inode_last_attr(inode);
+}
+
+static int get_live_root(struct client *client, Gabion__Attr *ret_attr)
+{
+    struct inode *root = client->root_inode;
+    int rc;
+
+    fetching = inode_last_attr(root).mode != 0 ? client : NULL;
+    rc = fs_outage_ends_wait() ? -EINTR : fs_attr_get(client, root, ret_attr);
+    if (rc != 0 && fs_outage_ends_wait()) {
+        *ret_attr = take_last_attr(root);
+        rc = 0;
+    }
+    fetching = NULL;
+    return rc;
+}
+
+void fs_outage_stat_root(struct client *client,
+                         uint32_t thread,
+                         fs_attr_cb *done,
+                         void *context)
+{
+    struct stat_result result = { .client = client,
+                                  .inode = client->root_inode,
+                                  .done = done,
+                                  .context = context };
+    int rc;
+
+    assert(fetching == NULL);
+    if (client->snapshot_root != 0) {
+        struct fs_attr attr;
+
+        done(context, get_snapshot_root(client, &attr), &attr);
+        return;
+    }
+    fs_cache_note_use(client, thread, client->root);
+    rc = get_live_root(client, &result.attr);
+    if (rc == -ENOENT) { /* the error depends on the caller */
+        fs_cache_stat(client, thread, client->root, done, context);
+    } else if (rc != 0) {
+        done(context, rc, NULL);
+    } else {
+        reply_stat(&result);
+    }
+}
+
+void fs_outage_learn_root(struct client *client)
+{
+    struct fs_attr of_snapshot;
+    Gabion__Attr attr;
+    int rc = client->snapshot_root != 0
+                 ? get_snapshot_root(client, &of_snapshot)
+                 : get_live_root(client, &attr);
+
+    if (rc != 0) {
+        log_debug("cannot get the root's attributes error=%s", err_text(rc));
+    }
+}
+
+void fs_outage_learn_space(struct client *client)
+{
+    if (client->map->n_nodes <= TOPOLOGY_SMALL_MAX) {
+        statfs_cache_prime(&client->statfs);
+    }
+}
+
+/* The last result has the root's quotas, which the figures of the nodes lack.
+ */
+static int get_last_space(struct client *client, struct statvfs *ret_stat)
+{
+    struct known_root *known = &client->known_root;
+
+    (void)pthread_mutex_lock(&known->lock);
+    *ret_stat = known->space;
+    (void)pthread_mutex_unlock(&known->lock);
+    return ret_stat->f_bsize != 0
+               ? 0
+               : fs_outage_statfs_last(client, client->root, ret_stat);
+}
+
+int fs_outage_statfs_root(struct client *client, struct statvfs *ret_stat)
+{
+    uint64_t ino = client->snapshot_root != 0 ? 0 : client->root;
+    int rc;
+
+    assert(fetching == NULL);
+    fetching = client;
+    rc = is_cut_off(client) ? -EINTR : fs_statfs(client, ino, ret_stat);
+    fetching = NULL;
+    if (rc == 0) {
+        LOCK_GUARD(&client->known_root.lock);
+        client->known_root.space = *ret_stat;
+    }
+    return rc != 0 && is_cut_off(client) ? get_last_space(client, ret_stat)
+                                         : rc;
+}
+
+/* -------------------------------------------------------- other directories */
+
+/* Zeros if there are none. */
+static Gabion__Attr find_last_attr(struct client *client, uint64_t ino)
+{
+    struct inode *inode = inode_find(client->inodes, ino);
+    Gabion__Attr attr = GABION__ATTR__INIT;
+
+    if (inode != NULL) {
+        attr = inode_last_attr(inode);
+        inode_put(inode);
+    }
+    return attr;
+}
+
+bool fs_outage_covers(struct client *client,
+                      uint64_t ino,
+                      char ret_path[PATH_MAX])
+{
+    if (fs_is_snapshot(ino) ||
+        !session_is_down(client->session,
+                         meta_client_shard(client->meta, ino)) ||
+        !S_ISDIR(find_last_attr(client, ino).mode)) {
+        return false;
+    }
+    find_path(client, ino, ret_path);
+    return true;
+}
+
+void fs_outage_stat_last(struct client *client,
+                         uint64_t ino,
+                         fs_attr_cb *done,
+                         void *context)
+{
+    struct stat_result result = { .client = client,
+                                  .done = done,
+                                  .context = context };
+    int rc = inode_get(client->inodes, ino, &result.inode);
+
+    if (rc != 0) {
+        done(context, rc, NULL);
+        return;
+    }
+    result.attr = take_last_attr(result.inode);
+    if (S_ISDIR(result.attr.mode)) {
+        reply_stat(&result);
+    } else { /* they have been dropped meanwhile */
+        done(context, -ETIMEDOUT, NULL);
+    }
+    inode_put(result.inode);
+}
+
+int fs_outage_statfs_last(struct client *client,
+                          uint64_t ino,
+                          struct statvfs *ret_stat)
+{
+    uint32_t policy = statfs_cache_has_classes(&client->statfs)
+                          ? find_last_attr(client, ino).policy
+                          : 0;
+
+    return statfs_cache_get_last(&client->statfs, policy, ret_stat);
+}

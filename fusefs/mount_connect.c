@@ -1,0 +1,89 @@
+/* The attempts of a mount to connect to its cluster. */
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "fusefs/mount_impl.h"
+
+#include "client/api/fs_outage.h"
+
+/* The pause between two attempts. */
+#define RETRY_PAUSE_MS 1000
+
+static bool is_interrupted(void)
+{
+    return ops_is_interrupted() || fs_outage_ends_wait();
+}
+
+static int connect_once(struct mount *mount, struct errmsg *msg)
+{
+    struct client_config config = options_client_config(mount->options);
+
+    config.ledger = mount->ledger;
+    config.repeats_connect = true; /* so that `hard` logs its reason too */
+    if (mount->succession->is_successor) {
+        takeover_configure(mount, &config);
+    }
+    config.description =
+        (struct client_description){ .load = &mount->ops.channel.load,
+                                     .version = mount->version,
+                                     .location = mount->mountpoint };
+    msg->text[0] = '\0';
+    return fs_connect(&config, is_interrupted, &mount->ops.client, msg);
+}
+
+/* Whether the error may only mean that the nodes are not up or have no quorum,
+ * or that the clock is not set yet. */
+static bool is_transient(int rc)
+{
+    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN ||
+           rc == -ERR_NOT_YET_VALID;
+}
+
+/* A respawned client keeps trying until the signal thread ends it. */
+static bool may_retry(const struct mount *mount, int64_t start_ms)
+{
+    return mount->succession->is_successor
+               ? mount_follows_crash(mount)
+               : mount->options->client.hard ||
+                     clock_mono_ms() - start_ms < mount->options->retry_ms;
+}
+
+/* Another mount command may have succeeded while this one was waiting. */
+static int recheck_mountpoint(const struct mount *mount, struct errmsg *msg)
+{
+    char *path = NULL;
+    int rc = mountpoint_check(mount->mountpoint, &path, msg);
+
+    free(path);
+    return rc;
+}
+
+/* The mount command keeps running between the attempts. If it exited, as with
+ * NFS's `bg`, systemd would fail the mount unit and kill this process. */
+int mount_connect(struct mount *mount, struct errmsg *msg)
+{
+    int64_t start_ms = clock_mono_ms();
+    struct errmsg logged = { "" };
+    int rc = connect_once(mount, msg);
+
+    while (is_transient(rc) && may_retry(mount, start_ms)) {
+        if (strcmp(msg->text, logged.text) != 0) {
+            logged = *msg;
+            log_warn("cannot mount yet, retrying mountpoint=%s error=\"%s\"",
+                     mount->mountpoint, msg->text);
+        }
+        if (mount_follows_crash(mount) && !mount->options->client.hard) {
+            crash_refuse_requests(mount, RETRY_PAUSE_MS);
+        } else {
+            (void)poll(NULL, 0, RETRY_PAUSE_MS);
+        }
+        rc = connect_once(mount, msg);
+    }
+    return rc == 0 && mount->succession->fds[SUCCESSION_DEVICE] < 0
+               ? recheck_mountpoint(mount, msg)
+               : rc;
+}

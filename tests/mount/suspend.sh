@@ -1,0 +1,27 @@
+#!/bin/bash
+# The kernel freezes all processes, as for a suspend, while a program copies into a mount. This runs
+# only in a guest: tests/install/on_kernel.sh 6.1 tests/mount/suspend.sh build
+[ "${GABION_TEST_DIR:-}" = /run/disk ] && grep -q '^control /dev/control 9p ' /proc/mounts || {
+    echo "SKIP: needs a guest"
+    exit 77
+}
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 1
+
+has_copied() {
+    [ "$(wc -l <"$work/copies")" -gt "$1" ]
+}
+
+up_and_mount
+head -c 3M /dev/urandom >"$work/photo"
+: >"$work/copies"
+(while cp "$work/photo" "$mnt/copy" && cmp "$work/photo" "$mnt/copy"; do echo >>"$work/copies"; done) &
+loads=($!)
+echo freezer >/sys/power/pm_test # it thaws them after the delay, without a sleep
+echo 1 >/sys/module/suspend/parameters/pm_test_delay
+for round in 1 2 3 4 5; do
+    wait_until 120 has_copied "$(wc -l <"$work/copies")" || fail "the copies have ended before suspend $round"
+    echo freeze >/sys/power/state || fail "suspend $round: $(dmesg | grep -A 3 'Freezing.*failed')"
+done
+wait_until 120 has_copied "$(wc -l <"$work/copies")" || fail "the copies have ended"
