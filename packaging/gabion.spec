@@ -126,6 +126,7 @@ getent passwd gabion-s3 >/dev/null ||
 %{_sbindir}/mount.fuse.gabion
 %{_sbindir}/umount.fuse.gabion
 %{_sbindir}/umount.fuseblk.gabion
+%{_unitdir}-generators/gabion-fstab-generator
 %{_docdir}/gabion/examples/client.conf
 %{_docdir}/gabion/examples/mnt-gabion.*
 %{_mandir}/man8/*mount*.8*

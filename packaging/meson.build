@@ -26,6 +26,7 @@ foreach unit : units
     configuration: paths, install: true, install_dir: systemd_dir)
 endforeach
 install_data('systemd/gabion-backup@.timer', 'systemd/gabion-verify@.timer', install_dir: systemd_dir)
+install_data('systemd/gabion-fstab-generator', install_dir: systemd_dir + '-generators')
 install_data('examples/cluster.conf', 'examples/storaged-1.conf', 'examples/client.conf',
   'examples/s3.conf', 'systemd/mnt-gabion.mount', 'systemd/mnt-gabion.automount',
   'systemd/gabion-dashboard.service',

@@ -38,7 +38,7 @@ scripts/check-docs
 echo "lint: format"
 scripts/format.sh --check
 echo "lint: shell"
-git ls-files -co --exclude-standard scripts tests .ci packaging/archive | xargs grep -lE '^#!/bin/(ba)?sh' |
+git ls-files -co --exclude-standard scripts tests .ci packaging/{archive,systemd} | xargs grep -lE '^#!/bin/(ba)?sh' |
     xargs -P "$(nproc)" -n 16 shellcheck -x -S warning
 echo "lint: python"
 python_files | xargs -r flake8
