@@ -13,6 +13,7 @@
 #include "cluster/meta/ino.h"
 #include "common/log.h"
 #include "ctl/create.h"
+#include "ctl/setup/setup_identity.h"
 
 int client_find(const struct cluster_map *map,
                 const char *name,
@@ -182,7 +183,8 @@ int client_add(struct rpc_client *rpc,
     if (rc != 0) {
         return rc;
     }
-    rc = register_client(rpc, map, client, &role, &place, msg);
+    rc = setup_identity_add_hosts(client->file, map, msg);
+    rc = rc != 0 ? rc : register_client(rpc, map, client, &role, &place, msg);
     if (rc != 0) {
         (void)unlink(client->file);
     }
@@ -258,7 +260,10 @@ int client_renew(const struct tree_call *call, struct errmsg *msg)
     }
     role.id = client->id;
     (void)snprintf(role.name, sizeof role.name, "%s", name);
-    return create_identity(call->authority, &role, call->operands[1], msg);
+    rc = create_identity(call->authority, &role, call->operands[1], msg);
+    return rc != 0
+               ? rc
+               : setup_identity_add_hosts(call->operands[1], call->map, msg);
 }
 
 /* ------------------------------------------------------------------- limits */

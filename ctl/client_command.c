@@ -14,12 +14,15 @@
 #include "cluster/validate/validate.h"
 #include "common/config.h"
 #include "common/tls/role.h"
+#include "ctl/setup/setup.h"
 
 /* clang-format off */
 static const char help[] =
     "gabion client list [--json]\n"
     "gabion client add NAME FILE [--path DIR [--owner USER]]\n"
     "                  [--mode ro|rw] [--squash root|all]\n"
+    "gabion client setup FILE MOUNTPOINT [--automount | --fstab] [--path DIR]\n"
+    "                    [--options OPTION,...]\n"
     "gabion client renew NAME FILE\n"
     "gabion client limit NAME [--ops N] [--bytes SIZE] [--json]\n"
     "gabion client remove NAME\n"
@@ -30,7 +33,12 @@ static const char help[] =
     "Commands:\n"
     "  list    list the clients with their restrictions and rate limits\n"
     "  add     add a client and write its identity to the new file FILE. Copy that to\n"
-    "          the client's machine, and mount with -o identity=FILE\n"
+    "          the client's machine, and run setup there\n"
+    "  setup   on the client's machine, as root: try a mount with the identity in\n"
+    "          FILE, install that in /etc/gabion, and write and start a systemd unit\n"
+    "          that mounts at every boot. If the machine has mounted the directory\n"
+    "          already, the unit is a bind mount. FILE names the cluster's hosts,\n"
+    "          unless --cluster does\n"
     "  renew   write a new identity for a client, to replace an expired one.\n"
     "          Identities are valid for ten years, and mounts renew them in time\n"
     "  limit   show or set rate limits, shared by all mounts of the client. Reads,\n"
@@ -56,6 +64,13 @@ static const char help[] =
     "                   map root, or all users, to nobody (65534), and forbid device\n"
     "                   nodes, set-user-ID programs and file capabilities\n"
     "\n"
+    "Options of setup:\n"
+    "  --automount      mount at the first access instead of at boot\n"
+    "  --fstab          print a line for /etc/fstab instead of writing units\n"
+    "  --path DIR       the directory to mount (default: all that the client may)\n"
+    "  --options OPTION,...\n"
+    "                   further options of mount.gabion(8)\n"
+    "\n"
     "Options of limit:\n"
     "  --ops N          requests per second, at least 10; 0 for no limit\n"
     "  --bytes SIZE     file data per second, at least 1M; 0 for no limit\n"
@@ -67,6 +82,7 @@ static const char help[] =
     "  gabion client add ann ann.pem --authority authority.pem --path /home/ann \\\n"
     "      --owner 1000\n"
     "  gabion client add web web.pem --authority authority.pem --path /www --mode ro\n"
+    "  gabion client setup web.pem /mnt/gabion\n"
     "  gabion client limit web --ops 500 --bytes 20M\n";
 /* clang-format on */
 
@@ -293,6 +309,32 @@ static int run_add(const struct tree_call *call, struct errmsg *msg)
                    : rc;
 }
 
+static int check_setup(struct tree_call *call, struct errmsg *msg)
+{
+    return tree_call_has(call, "automount") && tree_call_has(call, "fstab")
+               ? argument_refuse("--automount and --fstab exclude each other: "
+                                 "use --fstab --options x-systemd.automount",
+                                 msg)
+               : 0;
+}
+
+static int run_setup(const struct tree_call *call, struct errmsg *msg)
+{
+    const struct client_request *request = call->request;
+    const struct setup_request setup = {
+        .identity = call->operands[0],
+        .mountpoint = call->operands[1],
+        .hosts = tree_call_option(call, "cluster"),
+        .path = request->client.path,
+        .options = tree_call_option(call, "options"),
+        .form = tree_call_has(call, "fstab")       ? SETUP_FSTAB
+                : tree_call_has(call, "automount") ? SETUP_AUTOMOUNT
+                                                   : SETUP_MOUNT,
+    };
+
+    return setup_run(&setup, call->file, msg);
+}
+
 static int run_limit(const struct tree_call *call, struct errmsg *msg)
 {
     const struct client_request *request = call->request;
@@ -317,6 +359,10 @@ static const struct tree_command subcommands[] = {
     { "add", .required = { NAME, NEW_FILE },
       .options = { "authority=", "path=", "owner=", "mode=", "squash=" },
       .parse_operand = client_parse_name, .check = check_add, .run = run_add },
+    { "setup", .required = { "the identity file", "the mount point" },
+      .options = { "cluster=", "path=", "options=", "automount", "fstab" },
+      .flags = TREE_LOCAL | TREE_NO_JSON | TREE_NO_CLUSTER_OPTIONS,
+      .check = check_setup, .run = run_setup },
     { "renew", .required = { NAME, NEW_FILE }, .options = { "authority=" },
       .parse_operand = client_parse_name,
       .check = local_cluster_require_authority, .run = client_renew },

@@ -23,6 +23,7 @@ ctl_sources = files(
 )
 subdir('util')
 subdir('host')
+subdir('setup')
 subdir('tree')
 subdir('status')
 subdir('fsck')

@@ -3,18 +3,17 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/fd_io.h"
 #include "common/text/path.h"
 #include "ctl/host/host_disks.h"
+#include "ctl/util/program.h"
 
 #define UNIT           "gabion-storaged@%" PRIu32
 #define UNIT_NAME_SIZE 32
@@ -127,9 +126,7 @@ static int systemctl(const char *verb,
                      struct errmsg *msg)
 {
     char words[HOST_DISKS_MAX + 3][UNIT_NAME_SIZE] = { "systemctl", "--quiet" };
-    char *argv[HOST_DISKS_MAX + 4] = { words[0], words[1], words[2] };
-    int status = 0;
-    pid_t pid;
+    const char *argv[HOST_DISKS_MAX + 4] = { words[0], words[1], words[2] };
     int rc;
 
     (void)snprintf(words[2], UNIT_NAME_SIZE, "%s", verb);
@@ -137,18 +134,12 @@ static int systemctl(const char *verb,
         (void)snprintf(words[3 + i], UNIT_NAME_SIZE, UNIT, first + i);
         argv[3 + i] = words[3 + i];
     }
-    rc = -posix_spawnp(&pid, argv[0], NULL, NULL, argv, environ);
-    if (rc == 0 && waitpid(pid, &status, 0) != pid) {
-        rc = -errno;
-    }
-    if (rc != 0) {
-        errmsg_set(msg, "cannot run systemctl: %s", err_text(rc));
-    } else if (status != 0) {
+    rc = program_run(argv, -1, msg);
+    if (rc == -EIO) {
         errmsg_set(msg,
                    "the nodes are set up, but 'systemctl %s' has failed: see "
                    "journalctl -u 'gabion-storaged@*'",
                    verb);
-        rc = -EIO;
     }
     return rc;
 }

@@ -17,6 +17,7 @@ mount_tests = {
     'placement': 10, 'posix': 15, 'quotas': 35, 'refusals': 15, 'replaced_name': 5, 'restore_twice': 15,
     'rewrite': 30, 'samba': 10, 'scrub': 25, 'snapshot_commands': 25, 'snapshot_cut': 10, 'snapshot_view': 10,
     'space': 10, 'sqlite_wal': 30, 'trash': 30, 'tree': 15, 'unmount': 5, 'waits': 20, 'wiped': 10,
+    'client_setup': 10, 'cut_off': 15, 'sleep': 5,
     'full_mapping': 10, 'mappings': 10, 'kernel': 5, 'munmap': 5,
     'handover': 20, 'nfs': 5, 'server': 25, 'syncfs': 35, 'volume_convert': 20, 'wire': 10, 'writeback': 40,
     'server_first_start': 15, 'server_move': 25, 'server_pair': 50, 'tiers': 90, 'classes': 25,
@@ -33,7 +34,7 @@ mount_tests = {
     'redundancy': 30, 'rename_claims': 20, 'send': 25, 'send_random': 30, 'settings': 25, 'shards': 30,
     'shares': 20, 'snapshot_database': 20, 'snapshot_restore': 20, 'stored_backup': 25, 'trash_full': 20,
     'trouble': 20, 'undo_model': 90, 'damaged_backup': 30, 'snapshot_storage': 40, 'handover_outage': 30,
-    'open_files': 30,
+    'open_files': 30, 'units': 30,
     'backup_jobs': 15, 'respawn': 60, 'respawn_damage': 30, 'way_back': 25, 'older_logs': 25, 'nines': 25,
   },
 }
@@ -52,6 +53,7 @@ old_kernel_tests = ['kernel']
 kernel_tests = old_kernel_tests + [
   'atomic_append', 'auto_unmount', 'chattr', 'dead_mount', 'exact', 'fallocate', 'handles', 'handover', 'idmap', 'inotify',
   'locks', 'mappings', 'munmap', 'open_files', 'orphans', 'page_cache', 'pages', 'posix', 'respawn', 'shares', 'syncfs', 'unmount',
+  'suspend',
 ]
 foreach linux : kernels
   foreach name : kernel_tests
@@ -60,6 +62,8 @@ foreach linux : kernels
         suite: linux == '6.1' and name in old_kernel_tests ? ['kernels', 'old_kernel'] : 'kernels', priority: 150, timeout: 3600)
     endif
   endforeach
+  test('units_' + linux, files('units.sh'), args: [meson.project_build_root()], env: {'GABION_TEST_LINUX': linux},
+    suite: 'kernels', priority: 300, timeout: 3600)
 endforeach
 
 # See docs/fault-testing.md. scripts/soak runs the long forms, from fresh seeds.
