@@ -19,6 +19,7 @@
 #include "fusefs/manager.h"
 #include "fusefs/mount_impl.h"
 #include "fusefs/ops/inflight.h"
+#include "fusefs/scope.h"
 
 #include "client/api/fs_outage.h"
 
@@ -137,7 +138,13 @@ void mount_monitor_attach(struct mount *mount)
 {
     assert(mount->ops.client != NULL);
     mount->monitor.client = mount->ops.client;
-    worker_wake(&mount->monitor.worker);
+    /* `systemctl status` omits what precedes a unit's start. systemd may take a
+     * second to notice a mount that it has not made itself. */
+    if (scope_is_own()) {
+        worker_wake_in(&mount->monitor.worker, CONNECTED_MS);
+    } else {
+        worker_wake(&mount->monitor.worker);
+    }
 }
 
 void mount_monitor_stop(struct mount *mount)

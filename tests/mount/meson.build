@@ -34,7 +34,7 @@ mount_tests = {
     'redundancy': 30, 'rename_claims': 20, 'send': 25, 'send_random': 30, 'settings': 25, 'shards': 30,
     'shares': 20, 'snapshot_database': 20, 'snapshot_restore': 20, 'stored_backup': 25, 'trash_full': 20,
     'trouble': 20, 'undo_model': 90, 'damaged_backup': 30, 'snapshot_storage': 40, 'handover_outage': 30,
-    'open_files': 30,
+    'open_files': 30, 'units': 30,
     'backup_jobs': 15, 'respawn': 60, 'respawn_damage': 30, 'way_back': 25, 'older_logs': 25, 'nines': 25,
   },
 }
@@ -62,6 +62,8 @@ foreach linux : kernels
         suite: linux == '6.1' and name in old_kernel_tests ? ['kernels', 'old_kernel'] : 'kernels', priority: 150, timeout: 3600)
     endif
   endforeach
+  test('units_' + linux, files('units.sh'), args: [meson.project_build_root()], env: {'GABION_TEST_LINUX': linux},
+    suite: 'kernels', priority: 300, timeout: 3600)
 endforeach
 
 # See docs/fault-testing.md. scripts/soak runs the long forms, from fresh seeds.
