@@ -383,6 +383,14 @@ static int replace_on_stable_device(struct mount *mount)
         rc = mount_as(mount, &blk);
         fuseblk_close(&blk);
     }
+    if (rc == 0 && options->syncfs == OPTION_YES) {
+        struct errmsg why;
+        bool is_needed;
+
+        if (fuseblk_is_needed(&is_needed, &why) != 0) {
+            warn_no_sync(mount, &why);
+        }
+    }
     return rc;
 }
 

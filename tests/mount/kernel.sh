@@ -46,6 +46,11 @@ echo "events leave the mounts of containers alone"
 python3 "$here/inotify.py" "$mnt" "$other" "$work/pid" "$client" unseen_container early_container
 unmount_other
 
+echo "syncfs also warns on a stable device"
+mount_other syncfs,stable_device
+warns_before 6.18 "sync and syncfs will not save"
+unmount_other
+
 echo "overlayfs reads the files that it has copied up"
 mkdir "$work"/{image,container} "$mnt"/{upper,work}
 echo old >"$work/image/config"
