@@ -8,9 +8,12 @@
 #include <string.h>
 
 #include "fusefs/guard.h"
+#include "fusefs/manager.h"
 #include "fusefs/mount_impl.h"
 #include "fusefs/ops/caller.h"
 #include "fusefs/respawn.h"
+#include "fusefs/scope.h"
+#include "fusefs/sleep_watch.h"
 #include "tests/sim/cluster/mount/hooks.h"
 #include "tests/sim/cluster/os/process.h"
 #include "tests/sim/cluster/os/replace.h"
@@ -24,6 +27,9 @@ REPLACE(respawn_announce);
 REPLACE(guard_start);
 REPLACE(mount_signals_start);
 REPLACE(mount_signals_stop);
+REPLACE(scope_is_own);
+REPLACE(manager_is_stopping);
+REPLACE(sleep_watch_new);
 REPLACE(mount_locate);
 REPLACE(mountpoint_set_readahead);
 REPLACE(caller_state);
@@ -114,6 +120,25 @@ int sim_mount_signals_start(struct mount *mount)
 void sim_mount_signals_stop(struct mount *mount)
 {
     (void)mount;
+}
+
+/* ---------------------- the machine, which has no systemd and never sleeps */
+
+bool sim_scope_is_own(void)
+{
+    return false;
+}
+
+bool sim_manager_is_stopping(void)
+{
+    return false;
+}
+
+int sim_sleep_watch_new(struct inflight *inflight,
+                        struct sleep_watch **ret_watch)
+{
+    (void)inflight, (void)ret_watch;
+    return -EOPNOTSUPP;
 }
 
 /* -------------------------------------------------------------------- /proc */
