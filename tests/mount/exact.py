@@ -157,7 +157,8 @@ def looking_at_a_file_loses_no_direct_read_into_its_mapping(path, other):
 
     look = ("import os, sys\nfd = os.open(sys.argv[1], os.O_RDONLY)\nprint(flush=True)\n"
             "while True: os.stat(sys.argv[1]); os.lseek(fd, 0, os.SEEK_HOLE)")
-    for is_daemon in False, True:
+
+    def is_read_whole(is_daemon):
         with open(path, "w+b", buffering=0) as file, \
                 child_process(read_directly(file.fileno()), is_daemon) as step:
             file.truncate(size)
@@ -171,7 +172,11 @@ def looking_at_a_file_loses_no_direct_read_into_its_mapping(path, other):
                     step()
                 finally:
                     looker.kill()
-        assert read(other) == content, is_daemon
+        return read(other) == content
+
+    # If the kernel happens to write pages back meanwhile, it sees a new mtime and drops all itself.
+    for is_daemon in False, True:
+        assert any(is_read_whole(is_daemon) for _ in range(4)), is_daemon
 
 
 def direct_io_into_a_file_of_the_same_number_hides_no_store(path, _):
