@@ -12,7 +12,7 @@
 # shellcheck shell=sh
 set -eu
 export PATH=/bin
-/busybox mkdir -p /bin /dev /disk /host /proc /root
+/busybox mkdir -p /bin /dev /disk /host /proc /newroot
 /busybox mount -t proc proc /proc
 /busybox --install -s /bin
 for module in /modules/*; do
@@ -31,21 +31,21 @@ mount -t ext4 /dev/vda /disk
 ip link set lo up
 
 if [ -d /disk/etc ]; then
-    mount -o move /disk /root
-    [ ! -d /root/usr ] || [ -n "$(ls /root/usr)" ] || mount -o bind /host/usr /root/usr
-    [ -e /root/bin/sh ] || chroot /root /bin/busybox --install /bin
+    mount -o move /disk /newroot
+    [ ! -d /newroot/usr ] || [ -n "$(ls /newroot/usr)" ] || mount -o bind /host/usr /newroot/usr
+    [ -e /newroot/bin/sh ] || chroot /newroot /bin/busybox --install /bin
 else
     mkdir /disk/changes /disk/work
-    mount -t overlay -o lowerdir=/host,upperdir=/disk/changes,workdir=/disk/work overlay /root
-    mount -t tmpfs -o mode=755 tmpfs /root/run
-    mkdir -m 1777 /root/run/disk /root/run/lock
-    mount -o bind /disk /root/run/disk
+    mount -t overlay -o lowerdir=/host,upperdir=/disk/changes,workdir=/disk/work overlay /newroot
+    mount -t tmpfs -o mode=755 tmpfs /newroot/run
+    mkdir -m 1777 /newroot/run/disk /newroot/run/lock
+    mount -o bind /disk /newroot/run/disk
 fi
 mount -t devpts devpts /dev/pts
 mount -t tmpfs tmpfs /dev/shm
-mount -t sysfs sysfs /root/sys
-mount -o move /dev /root/dev
-mount -o move /proc /root/proc
+mount -t sysfs sysfs /newroot/sys
+mount -o move /dev /newroot/dev
+mount -o move /proc /newroot/proc
 
 # shellcheck disable=SC2016 # it is the inner shell that expands this
 obey='cd /dev/control
@@ -59,4 +59,4 @@ cd /
 [ -d /run/disk ] || [ ! -x /lib/systemd/systemd ] || exec /lib/systemd/systemd
 while :; do sleep 1000000 & wait; done'
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
-exec /busybox switch_root /root /bin/sh -c "$obey"
+exec /busybox switch_root /newroot /bin/sh -c "$obey"
