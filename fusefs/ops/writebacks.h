@@ -30,7 +30,7 @@ struct writebacks_config {
     /* Whether the node is open in a way that allows stores to a mapping. 0: any
      * node. */
     bool (*may_be_mapped)(void *context, uint64_t node);
-    /* Whether the workers have stopped reading requests for good. */
+    /* Whether the workers will read no more requests. */
     bool (*has_ended)(void *context);
     void *context; /* borrowed */
 };
