@@ -557,8 +557,8 @@ static void detach(struct mount *mount)
     if (mount->ops.session != NULL) {
         fs_cache_detach(mount->ops.client);
         guard_stop(mount->guard);
-        writebacks_free(mount->ops.channel.writebacks);
-        mount->ops.channel.writebacks = NULL;
+        writebacks_free(mount->ops.writebacks);
+        mount->ops.channel.writebacks = mount->ops.writebacks = NULL;
         sleep_watch_free(mount->sleep);
         mount->sleep = NULL;
         (void)pthread_mutex_lock(&mount->lock);

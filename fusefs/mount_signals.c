@@ -11,6 +11,7 @@
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 #include "fusefs/mount_impl.h"
+#include "fusefs/ops/writebacks.h"
 
 /* Interval at which the main thread is signaled to leave its loop. */
 #define WAKE_MS 50
@@ -67,7 +68,9 @@ static void end_loop(struct mount *mount)
 {
     const struct timespec pause = { .tv_nsec = WAKE_MS * 1000000L };
 
-    fs_cache_stop(mount->ops.client); /* needs the workers */
+    /* Both need the workers. */
+    fs_cache_stop(mount->ops.client);
+    writebacks_stop(mount->ops.writebacks);
     fuse_session_exit(mount->ops.session);
     while (!__atomic_load_n(&mount->is_over, __ATOMIC_ACQUIRE)) {
         /* No worker may be left to notice the end of the filesystem. */

@@ -82,6 +82,22 @@ static bool has_node(const struct inflight_request *request, uint64_t node)
            (request->nodes[0] == node || request->nodes[1] == node);
 }
 
+static bool changes_lock(uint32_t opcode)
+{
+    return opcode == FUSE_SETLK || opcode == FUSE_SETLKW;
+}
+
+/* An unlock may be waiting for the inode lock that another call has
+ * (fusefs/ops/writebacks.c). Calls that concern locks never have that. */
+static bool depends_on(uint32_t opcode, uint32_t abandoned)
+{
+    if (changes_lock(abandoned) && !is_release(opcode)) {
+        return changes_lock(opcode) || opcode == FUSE_GETLK ||
+               opcode == FUSE_FLUSH;
+    }
+    return is_release(opcode) || !is_read_only(abandoned);
+}
+
 /* Whether an older, abandoned request must end before this one begins. */
 static bool is_blocked_locked(const struct entry *entry)
 {
@@ -91,7 +107,7 @@ static bool is_blocked_locked(const struct entry *entry)
         if (e->is_abandoned &&
             (has_node(&e->request, request->nodes[0]) ||
              has_node(&e->request, request->nodes[1])) &&
-            (is_release(request->opcode) || !is_read_only(e->request.opcode))) {
+            depends_on(request->opcode, e->request.opcode)) {
             return true;
         }
     }

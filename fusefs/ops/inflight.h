@@ -13,6 +13,7 @@
  * abandoned one, so inflight_enter() does:
  *   I1 A file handle is not released while an abandoned request may use it.
  *   I2 No request on an inode overtakes an abandoned change of that inode.
+ *      A change of its locks holds up only the requests that concern locks.
  *
  * Thread-safe. A NULL table is allowed everywhere and tracks nothing. */
 #pragma once

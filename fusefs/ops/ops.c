@@ -12,6 +12,8 @@
 #include "fusefs/ops/inflight.h"
 #include "fusefs/ops/writebacks.h"
 
+#include "client/api/fs_known.h"
+
 /* How many of a caller's supplementary groups are considered. */
 #define GROUPS_MAX 1024
 
@@ -292,6 +294,28 @@ static bool may_be_mapped(void *userdata, uint64_t node)
         context->client, node != 0 ? ops_ino(context->client, node) : 0);
 }
 
+/* The kernel locks the inode, and then finds that it is no directory
+ * (fuse_reverse_inval_entry()). */
+static void probe(void *userdata, uint64_t node)
+{
+    const struct ops_context *context = userdata;
+
+    (void)fuse_lowlevel_notify_inval_entry(context->session, node, "-", 1);
+}
+
+static bool has_name(void *userdata,
+                     uint64_t node,
+                     uint64_t parent,
+                     const char *name)
+{
+    struct client *client = ((const struct ops_context *)userdata)->client;
+    struct fs_known known;
+
+    return fs_known_get(client, ops_ino(client, node), &known) &&
+           known.parent == ops_ino(client, parent) &&
+           strcmp(known.name, name) == 0;
+}
+
 static bool has_ended(void *userdata)
 {
     const struct ops_context *context = userdata;
@@ -308,11 +332,15 @@ int ops_order_writebacks(struct ops_context *context, int device)
         .n_slots = BACKGROUND_MAX,
         .stall_ms = WRITEBACK_STALL_MS,
         .may_be_mapped = may_be_mapped,
+        .probe = probe,
+        .has_name = has_name,
         .has_ended = has_ended,
         .context = context,
     };
+    int rc = writebacks_new(&config, &context->writebacks);
 
-    return writebacks_new(&config, &context->channel.writebacks);
+    context->channel.writebacks = context->writebacks;
+    return rc;
 }
 
 static void ops_init(void *userdata, struct fuse_conn_info *conn)
@@ -324,7 +352,6 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
         log_warn("btime has no effect, it needs Linux 6.6 or later");
     }
     if (!writebacks_are_late(conn->proto_minor)) {
-        writebacks_free(context->channel.writebacks);
         context->channel.writebacks = NULL;
     }
     want(conn, FUSE_CAP_IOCTL_DIR);

@@ -23,6 +23,7 @@ struct ops_context {
     struct client *client;                /* borrowed */
     struct fuse_session *session REBUILT; /* borrowed: for notifications */
     struct channel channel;
+    struct writebacks *writebacks REBUILT; /* owned; the channel borrows it */
     bool checks_chattr REBUILT; /* the kernel checks who may change flags */
     _Atomic uint64_t n_losses_reported; /* of ops_n_losses(), by syncfs(2) */
     /* An earlier process had a loss that no syncfs(2) has reported. */
@@ -58,7 +59,7 @@ static inline uint64_t ops_n_losses(const struct ops_context *ops)
 }
 
 /* Give the channel its table of fusefs/ops/writebacks.h, once it has the
- * others. INIT frees it if the kernel needs none. Errors: -ENOMEM */
+ * others. INIT takes it away if the kernel needs none. Errors: -ENOMEM */
 MUST_CHECK int ops_order_writebacks(struct ops_context *context, int device);
 
 /* All operations. */

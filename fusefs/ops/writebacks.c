@@ -10,10 +10,14 @@
  *    queue until a slot has stayed free.
  * 4. It has a page of which an older write-back is in progress. The kernel
  *    queues it on the reply to that one. So a call looks after each such reply,
- *    and waits twice.
- *
- * The kernel also holds a write-back while another thread closes or syncs that
- * file (FUSE_NOWRITE). Nothing shows this to the client.
+ *    and waits again.
+ * 5. Another thread closes or syncs the file. It has the inode's lock, and
+ *    holds new write-backs until it wakes after the earlier ones have ended
+ *    (FUSE_NOWRITE). Nothing shows this to the client. So the end of each
+ *    write-back leaves a *doubt*, and its worker then takes that lock once, as
+ *    a *probe*. A request that is sent under the lock proves as much, and must
+ *    itself not wait for the probe. An unlock also probes its own file, in case
+ *    that thread had no write-back to wait for and was preempted.
  *
  * Direct I/O can keep all slots in use for ever. It waits for a slot before it
  * joins the queue, so the queue has moved past the call once enough of it has
@@ -27,6 +31,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 
 #include "common/clock.h"
@@ -43,13 +48,20 @@
 /* How soon a wait notices a stall, or that its caller has been killed. */
 #define TICK_MS 100
 
+/* A write-back can be behind another that case 5 holds, by case 4. */
+#define N_ROUNDS 3
+
+/* How long a call waits for a probe if it may have that file's lock itself: an
+ * ioctl, or a change of a name that the client does not know as the file's. */
+#define UNKNOWN_LOCK_MS 1000
+
 enum scope {
     SCOPE_NONE,
     SCOPE_NODE,
     SCOPE_ALL
 };
 
-/* A request that may have a slot. */
+/* A request that may have a slot, or the doubt that a write-back has left. */
 struct entry {
     LIST_ENTRY(entry) link;
     uint64_t unique;
@@ -57,10 +69,20 @@ struct entry {
     uint64_t serial; /* `n_added` before it */
     int64_t since_ms;
     bool is_writeback;
+    bool is_probed; /* a probe has begun since the doubt arose */
+} TRANSIENT;
+
+LIST_HEAD(entries, entry);
+
+/* A thread that probes, on its stack. */
+struct prober {
+    LIST_ENTRY(prober) link;
+    uint64_t node;
 } TRANSIENT;
 
 struct call {
     enum scope scope;
+    const struct fuse_in_header *header; /* borrowed, until it is served */
     uint64_t unique;
     uint64_t node;
     bool has_slot; /* so it has overtaken none, and must not wait for one */
@@ -68,16 +90,20 @@ struct call {
 
 struct writebacks {
     struct writebacks_config config;
-    pthread_mutex_t lock;       /* guards all below */
-    pthread_cond_t removed;     /* an entry has been */
-    LIST_HEAD(, entry) entries; /* owned */
+    pthread_mutex_t lock;   /* guards all below */
+    pthread_cond_t removed; /* an entry has been */
+    struct entries entries; /* owned */
+    struct entries doubts;  /* owned: for each node, up to one of each kind */
+    LIST_HEAD(, prober) probers;
     uint64_t n_entries;
     uint64_t n_writebacks; /* among them */
     uint64_t n_added;      /* entries, ever */
     uint64_t n_transfers;  /* of those, the reads and the direct writes */
-    uint64_t n_written;    /* write-backs that have ended */
+    uint64_t n_written;    /* write-backs and doubts that have ended */
     uint64_t n_slots_used; /* at most, since the last look */
     unsigned n_draining;   /* threads in the intake */
+    unsigned n_probes;     /* in progress */
+    bool is_stopping;      /* no probe may begin */
 } TRANSIENT;
 
 static _Thread_local struct call added;
@@ -85,6 +111,160 @@ static _Thread_local struct call added;
 bool writebacks_are_late(uint32_t minor)
 {
     return minor < MINOR_OF_LINUX_6_16;
+}
+
+/* ------------------------------------------------------------------- doubts */
+
+/* The kernel may have queued more write-backs just now (cases 4 and 5). */
+static void note_written_locked(struct writebacks *table)
+{
+    table->n_written++;
+    table->n_slots_used += table->config.n_slots;
+    (void)pthread_cond_broadcast(&table->removed);
+}
+
+static struct entry *find_doubt_locked(const struct writebacks *table,
+                                       uint64_t node,
+                                       bool is_probed)
+{
+    struct entry *doubt = LIST_FIRST(&table->doubts);
+
+    while (doubt != NULL &&
+           (doubt->node != node || doubt->is_probed != is_probed)) {
+        doubt = LIST_NEXT(doubt, link);
+    }
+    return doubt;
+}
+
+static void end_doubt_locked(struct writebacks *table, struct entry *doubt)
+{
+    LIST_REMOVE(doubt, link);
+    free(doubt);
+    note_written_locked(table);
+}
+
+static void end_probed_locked(struct writebacks *table, uint64_t node)
+{
+    struct entry *doubt = find_doubt_locked(table, node, true);
+
+    if (doubt != NULL) {
+        end_doubt_locked(table, doubt);
+    }
+}
+
+static bool has_prober_locked(const struct writebacks *table, uint64_t node)
+{
+    const struct prober *prober = LIST_FIRST(&table->probers);
+
+    while (prober != NULL && prober->node != node) {
+        prober = LIST_NEXT(prober, link);
+    }
+    return prober != NULL;
+}
+
+/* The lock is released meanwhile. */
+static void probe_locked(struct writebacks *table, uint64_t node)
+{
+    if (!table->is_stopping) {
+        table->n_probes++;
+        (void)pthread_mutex_unlock(&table->lock);
+        table->config.probe(table->config.context, node);
+        (void)pthread_mutex_lock(&table->lock);
+        table->n_probes--;
+    }
+}
+
+/* Turn a write-back that has ended into a doubt, and have that probed. */
+static void doubt_locked(struct writebacks *table, struct entry *writeback)
+{
+    struct prober self = { .node = writeback->node };
+    struct entry *doubt = find_doubt_locked(table, self.node, false);
+
+    if (doubt != NULL) {
+        assert(has_prober_locked(table, self.node));
+        doubt->serial = MIN(doubt->serial, writeback->serial);
+        free(writeback);
+        return;
+    }
+    writeback->since_ms = clock_mono_ms();
+    LIST_INSERT_HEAD(&table->doubts, writeback, link);
+    if (has_prober_locked(table, self.node)) {
+        return;
+    }
+    LIST_INSERT_HEAD(&table->probers, &self, link);
+    while ((doubt = find_doubt_locked(table, self.node, false)) != NULL) {
+        doubt->is_probed = true;
+        probe_locked(table, self.node);
+        end_probed_locked(table, self.node);
+    }
+    LIST_REMOVE(&self, link);
+}
+
+/* The node whose lock the caller has, if the request names it; or 0. */
+static uint64_t locked_node(const struct fuse_in_header *header)
+{
+    const void *in = header + 1;
+    const struct fuse_write_in *write = in;
+
+    switch (header->opcode) {
+    case FUSE_WRITE:
+        return (write->write_flags & FUSE_WRITE_CACHE) == 0 ? header->nodeid
+                                                            : 0;
+    case FUSE_LINK:
+        return ((const struct fuse_link_in *)in)->oldnodeid;
+    case FUSE_COPY_FILE_RANGE:
+        return ((const struct fuse_copy_file_range_in *)in)->nodeid_out;
+    case FUSE_SETATTR:
+    case FUSE_SETXATTR:
+    case FUSE_REMOVEXATTR:
+    case FUSE_FALLOCATE:
+    case FUSE_FSYNC:
+    case FUSE_LSEEK:
+        return header->nodeid;
+    default:
+        return 0;
+    }
+}
+
+/* Whether the request removes or renames the node, and so has its lock. */
+static bool names_node(const struct writebacks *table,
+                       const struct fuse_in_header *header,
+                       uint64_t node)
+{
+    const struct writebacks_config *config = &table->config;
+    const struct fuse_rename_in *rename = (const void *)(header + 1);
+    const char *name = (const char *)(header + 1);
+
+    if (header->opcode == FUSE_UNLINK) {
+        return config->has_name(config->context, node, header->nodeid, name);
+    }
+    name += header->opcode == FUSE_RENAME ? sizeof(struct fuse_rename_in)
+                                          : sizeof(struct fuse_rename2_in);
+    return config->has_name(config->context, node, header->nodeid, name) ||
+           config->has_name(config->context, node, rename->newdir,
+                            name + strlen(name) + 1);
+}
+
+static bool removes_name(const struct fuse_in_header *header)
+{
+    return header->opcode == FUSE_UNLINK || header->opcode == FUSE_RENAME ||
+           header->opcode == FUSE_RENAME2;
+}
+
+/* End the doubts about the files whose locks the caller has. */
+static void dispel_locked(struct writebacks *table,
+                          const struct fuse_in_header *header)
+{
+    struct entry *next;
+
+    for (struct entry *doubt = LIST_FIRST(&table->doubts); doubt != NULL;
+         doubt = next) {
+        next = LIST_NEXT(doubt, link);
+        if (doubt->node == locked_node(header) ||
+            (removes_name(header) && names_node(table, header, doubt->node))) {
+            end_doubt_locked(table, doubt);
+        }
+    }
 }
 
 /* ----------------------------------------------------------------- requests */
@@ -143,12 +323,17 @@ int writebacks_add(struct writebacks *table,
     }
     added = (struct call){
         .scope = is_writeback ? SCOPE_NONE : scope_of(header, is_change),
+        .header = header,
         .unique = header->unique,
         .node = header->nodeid,
         .has_slot = is_writeback || is_transfer ||
                     header->opcode == FUSE_RELEASE ||
                     header->opcode == FUSE_RELEASEDIR,
     };
+    if (!added.has_slot && locked_node(header) != 0) {
+        LOCK_GUARD(&table->lock);
+        dispel_locked(table, header);
+    }
     if (!added.has_slot) {
         return 0;
     }
@@ -190,11 +375,12 @@ void writebacks_remove(struct writebacks *table, uint64_t unique)
     if (entry->is_writeback) {
         assert(table->n_writebacks > 0);
         table->n_writebacks--;
-        table->n_written++;
-        table->n_slots_used += table->config.n_slots; /* case 4 */
+        note_written_locked(table);
+        doubt_locked(table, entry);
+    } else {
+        free(entry);
+        (void)pthread_cond_broadcast(&table->removed);
     }
-    free(entry);
-    (void)pthread_cond_broadcast(&table->removed);
 }
 
 /* ------------------------------------------------------------------ waiting */
@@ -271,24 +457,51 @@ static void look_locked(struct writebacks *table, const struct call *call)
     }
 }
 
+/* A query does not wait, because its system call may have the file's lock. */
+static bool is_doubtful_locked(const struct writebacks *table,
+                               const struct call *call,
+                               uint64_t n_added)
+{
+    int64_t limit_ms =
+        removes_name(call->header) || call->header->opcode == FUSE_IOCTL
+            ? UNKNOWN_LOCK_MS
+            : table->config.stall_ms;
+    const struct entry *doubt;
+
+    LIST_FOREACH (doubt, &table->doubts, link) {
+        if (call->scope == SCOPE_ALL && doubt->serial < n_added &&
+            clock_mono_ms() - doubt->since_ms < limit_ms) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Whether the call depends on a write-back among the first `n_added`. */
-static bool is_blocked_locked(const struct writebacks *table,
+static bool is_blocked_locked(struct writebacks *table,
                               const struct call *call,
                               uint64_t n_added)
 {
-    bool holds_up_others = is_abandoned(table, call);
     const struct entry *entry;
 
+    dispel_locked(table, call->header);
     LIST_FOREACH (entry, &table->entries, link) {
         bool is_own = entry->node == call->node;
 
         if (entry->is_writeback && entry->serial < n_added &&
             (is_own || call->scope == SCOPE_ALL) &&
-            ((is_own && !holds_up_others) || !has_stalled(table, entry))) {
+            ((is_own && !is_abandoned(table, call)) ||
+             !has_stalled(table, entry))) {
             return true;
         }
     }
-    return false;
+    return is_doubtful_locked(table, call, n_added);
+}
+
+static bool is_unlock(const struct call *call)
+{
+    return call->header->opcode == FUSE_SETLK ||
+           call->header->opcode == FUSE_SETLKW;
 }
 
 void writebacks_await(struct writebacks *table)
@@ -301,19 +514,37 @@ void writebacks_await(struct writebacks *table)
             table->config.context, call.scope == SCOPE_NODE ? call.node : 0)) {
         return;
     }
+    bool probes = is_unlock(&call) &&
+                  table->config.may_be_mapped(table->config.context, call.node);
+
     intake_await_earlier(table->config.intake, call.unique);
     LOCK_GUARD(&table->lock);
-    for (int round = 0; round < 2; round++) {
+    if (probes) {
+        probe_locked(table, call.node);
+        table->n_slots_used += table->config.n_slots; /* so it looks */
+    }
+    for (int round = 0; round < N_ROUNDS; round++) {
         uint64_t n_added;
 
         if (!call.has_slot) {
             look_locked(table, &call);
         }
         n_added = table->n_added;
-        while (table->n_writebacks > 0 &&
-               is_blocked_locked(table, &call, n_added) && !has_ended(table)) {
+        while (is_blocked_locked(table, &call, n_added) && !has_ended(table)) {
             pause_locked(table);
         }
+    }
+}
+
+void writebacks_stop(struct writebacks *table)
+{
+    if (table == NULL) {
+        return;
+    }
+    LOCK_GUARD(&table->lock);
+    table->is_stopping = true;
+    while (table->n_probes > 0) {
+        pause_locked(table);
     }
 }
 
@@ -323,7 +554,7 @@ bool writebacks_need_readers(struct writebacks *table)
         return false;
     }
     LOCK_GUARD(&table->lock);
-    return table->n_draining > 0;
+    return table->n_draining > 0 || table->n_probes > 0;
 }
 
 /* --------------------------------------------------------------- life cycle */
@@ -350,9 +581,12 @@ void writebacks_free(struct writebacks *table)
     if (table == NULL) {
         return;
     }
+    assert(table->n_probes == 0);
+    table->is_stopping = true;
     while (!LIST_EMPTY(&table->entries)) {
         writebacks_remove(table, LIST_FIRST(&table->entries)->unique);
     }
+    assert(LIST_EMPTY(&table->doubts));
     (void)pthread_cond_destroy(&table->removed);
     (void)pthread_mutex_destroy(&table->lock);
     free(table);

@@ -30,6 +30,13 @@ struct writebacks_config {
     /* Whether the node is open in a way that allows stores to a mapping. 0: any
      * node. */
     bool (*may_be_mapped)(void *context, uint64_t node);
+    /* Have the kernel take and release the inode lock of this file. */
+    void (*probe)(void *context, uint64_t node);
+    /* Whether the node is known by this name. */
+    bool (*has_name)(void *context,
+                     uint64_t node,
+                     uint64_t parent,
+                     const char *name);
     /* Whether the workers will read no more requests. */
     bool (*has_ended)(void *context);
     void *context; /* borrowed */
@@ -54,8 +61,12 @@ MUST_CHECK int writebacks_add(struct writebacks *table,
  * added last. Does nothing the second time. */
 void writebacks_await(struct writebacks *table);
 
-/* The kernel has received the reply. */
+/* The kernel has received the reply. After that of a write-back, this may wait
+ * for other requests on its file. */
 void writebacks_remove(struct writebacks *table, uint64_t unique);
 
-/* Whether a call waits for requests to be read. */
+/* Call while the workers still read requests, before they are told to end. */
+void writebacks_stop(struct writebacks *table);
+
+/* Whether a thread may be waiting for requests to be read. */
 bool writebacks_need_readers(struct writebacks *table);

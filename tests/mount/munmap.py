@@ -1,12 +1,14 @@
-"""munmap.py MOUNT SECOND-MOUNT: no call overtakes the stores that munmap writes back.
+"""munmap.py MOUNT SECOND-MOUNT FIRST-CLIENT: no call overtakes the stores that munmap writes back.
 
 Before Linux 6.16, munmap only starts the write-back. Two mounts take turns at adding one to the
 counters in a file, and hand it over in one of several ways."""
 import contextlib
+import ctypes
 import fcntl
 import os
-import subprocess
+import signal
 import sys
+import time
 
 import checks
 import ranges
@@ -57,16 +59,81 @@ def an_unlock_follows_the_second_writeback_of_a_page(*paths):
     take_turns(paths, under_flock, offsets=range(0, 8 * PAGE, PAGE), n_mappings=3)
 
 
-def an_unlock_follows_stores_that_a_close_holds_back(path, other):
-    closer = ("import os, sys\nprint(flush=True)\nwhile True:\n"
-              "    for path in sys.argv[1:]: os.close(os.open(path, os.O_RDWR | os.O_CREAT))")
-    with subprocess.Popen([sys.executable, "-c", closer, path, other],
-                          stdout=subprocess.PIPE) as process:
+@contextlib.contextmanager
+def child(function):
+    pid = os.fork()
+    if pid == 0:
         try:
-            process.stdout.readline()
-            take_turns((path, other), under_flock, offsets=range(0, 16 * PAGE, 2 * PAGE))
+            function()
         finally:
-            process.kill()
+            os._exit(0)
+    try:
+        yield pid
+    finally:
+        os.kill(pid, signal.SIGKILL)
+        os.waitpid(pid, 0)
+
+
+def state_of(pid):
+    with open(f"/proc/{pid}/stat") as file:
+        return file.read().rpartition(")")[2].split()[0]
+
+
+def hand_over_during_close(path, other, hand_over):
+    """The client is stopped until a second process waits in close for the first write-back. That
+    process then wakes late, because it has the lowest priority on a busy processor."""
+    client, processor = int(sys.argv[3]), {min(os.sched_getaffinity(0))}
+    reader, writer = os.pipe()
+
+    def close_slowly():
+        os.sched_setaffinity(0, processor)
+        os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+        os.read(reader, 1)
+        os.close(fd)
+        signal.pause()
+
+    def resume_client():
+        os.sched_setaffinity(0, processor)
+        checks.eventually(lambda: state_of(client) == "T", "the client is not stopped")
+        time.sleep(1)  # newer kernels block the main process until then
+        os.kill(client, signal.SIGCONT)
+        while True:
+            pass
+
+    with open(path, "w+b", buffering=0) as file, open(other, "r+b") as second:
+        fd = file.fileno()
+        file.write(bytes(4 * PAGE))
+        for value in range(1, sized(3, 10)):
+            with child(close_slowly) as closer, child(resume_client):
+                with hand_over(path, fd):
+                    early, late = ranges.Mapping(fd, 4 * PAGE), ranges.Mapping(fd, 4 * PAGE)
+                    ctypes.string_at(late.address + 2 * PAGE, 1)
+                    early.store(0, bytes([value]))
+                    os.kill(client, signal.SIGSTOP)
+                    checks.eventually(lambda: state_of(client) == "T", "the client is not stopped")
+                    early.close()
+                    os.write(writer, b"x")
+                    checks.eventually(lambda: state_of(closer) == "D" or state_of(client) != "T",
+                                      "the close does not wait")
+                    late.store(2 * PAGE, bytes([value]))
+                    late.close()
+                assert counters(second.fileno(), [2 * PAGE, 0]) == {value}, value
+
+
+def an_unlock_follows_stores_that_a_close_holds_back(*paths):
+    hand_over_during_close(*paths, under_flock)
+
+
+@contextlib.contextmanager
+def before_marker(path, _):
+    yield
+    os.rename(path + ".marker", path + ".done")
+    os.rename(path + ".done", path + ".marker")
+
+
+def a_marker_follows_stores_that_a_close_holds_back(*paths):
+    os.mkdir(paths[0] + ".marker")
+    hand_over_during_close(*paths, before_marker)
 
 
 def the_close_of_a_lock_file_follows_the_stores(*paths):
@@ -80,12 +147,6 @@ def the_close_of_a_lock_file_follows_the_stores(*paths):
 
 
 def a_marker_follows_the_stores(*paths):
-    @contextlib.contextmanager
-    def before_marker(path, _):
-        yield
-        os.rename(path + ".marker", path + ".done")
-        os.rename(path + ".done", path + ".marker")
-
     os.mkdir(paths[0] + ".marker")
     take_turns(paths, before_marker)
 
@@ -107,5 +168,6 @@ def times_stay_as_set_and_as_shown(path, _):
 checks.run([an_unlock_follows_the_stores, an_unlock_follows_more_writebacks_than_the_kernel_queues,
             an_unlock_follows_the_second_writeback_of_a_page,
             an_unlock_follows_stores_that_a_close_holds_back,
+            a_marker_follows_stores_that_a_close_holds_back,
             the_close_of_a_lock_file_follows_the_stores, a_marker_follows_the_stores,
             times_stay_as_set_and_as_shown], *sys.argv[1:3])

@@ -5,5 +5,6 @@
 short_form_cluster 1 1
 
 up_and_mount
+client=$(mount_pid)
 cluster mount "$work/second" >/dev/null
-python3 "$here/munmap.py" "$mnt" "$work/second"
+python3 "$here/munmap.py" "$mnt" "$work/second" "$client"

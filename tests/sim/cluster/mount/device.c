@@ -218,6 +218,10 @@ static int notify(struct kernel *kernel, int code, const struct iovec *body)
     if (code == FUSE_NOTIFY_INVAL_INODE) {
         return invalidate(kernel, body->iov_base);
     }
+    if (code ==
+        FUSE_NOTIFY_INVAL_ENTRY) { /* a probe; no write-back is held here */
+        return -ENOTDIR;
+    }
     if (code != NOTIFY_PRUNE) { /* only a damaged ledger leads to a RESEND */
         sim_fail("unexpected FUSE notification", "code %d", code);
     }

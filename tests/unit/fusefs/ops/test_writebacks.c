@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -28,6 +29,7 @@ struct request {
     union {
         struct fuse_write_in write;
         struct fuse_lk_in lock;
+        char name[8];
     };
 };
 
@@ -36,7 +38,9 @@ static struct channel channel;
 static pthread_t workers[N_WORKERS];
 static uint64_t last_unique;
 static _Atomic bool is_ended;
-static _Atomic bool stalls_writes;       /* between reading and noting them */
+static _Atomic bool stalls_writes; /* between reading and noting them */
+static _Atomic bool is_locked;     /* the inode of FILE_NODE */
+static _Atomic bool is_probing;
 static _Atomic uint64_t served[1u << 8]; /* by number: whether it has been */
 
 static void ignore(int signo)
@@ -48,6 +52,26 @@ static bool is_mapped(void *context, uint64_t node)
 {
     (void)context;
     return node == FILE_NODE || node == 0;
+}
+
+static void probe(void *context, uint64_t node)
+{
+    (void)context;
+    ck_assert_uint_eq(node, FILE_NODE);
+    while (is_locked) {
+        is_probing = true;
+        (void)poll(NULL, 0, 1);
+    }
+}
+
+static bool has_name(void *context,
+                     uint64_t node,
+                     uint64_t parent,
+                     const char *name)
+{
+    (void)context;
+    return node == FILE_NODE && parent == FUSE_ROOT_ID &&
+           strcmp(name, "file") == 0;
 }
 
 static bool has_ended(void *context)
@@ -101,6 +125,8 @@ static void open_channel(int64_t stall_ms)
     struct writebacks_config config = { .n_slots = N_SLOTS,
                                         .stall_ms = stall_ms,
                                         .may_be_mapped = is_mapped,
+                                        .probe = probe,
+                                        .has_name = has_name,
                                         .has_ended = has_ended };
 
     ck_assert_int_eq(sigaction(SIGUSR1, &action, NULL), 0);
@@ -112,6 +138,7 @@ static void open_channel(int64_t stall_ms)
     ck_assert_int_eq(writebacks_new(&config, &channel.writebacks), 0);
     last_unique = 0;
     is_ended = false;
+    is_probing = false;
     for (size_t i = 0; i < sizeof served / sizeof *served; i++) {
         served[i] = false;
     }
@@ -293,6 +320,67 @@ START_TEST(a_call_waits_for_the_second_writeback_of_a_page)
 }
 END_TEST
 
+static void *run_reply(void *unique)
+{
+    reply(*(const uint64_t *)unique);
+    return NULL;
+}
+
+/* A write-back ends, and the thread that closes its file has not woken yet. */
+static pthread_t end_writeback_during_close(void)
+{
+    static uint64_t writeback;
+    pthread_t worker;
+
+    open_channel(INT32_MAX);
+    start_workers();
+    writeback = queue_writeback();
+    is_locked = true;
+    ck_assert_int_eq(pthread_create(&worker, NULL, run_reply, &writeback), 0);
+    while (!is_probing) {
+        (void)poll(NULL, 0, 1);
+    }
+    return worker;
+}
+
+START_TEST(a_call_waits_for_a_writeback_that_a_close_holds)
+{
+    pthread_t worker = end_writeback_during_close();
+    uint64_t call = queue_call(FUSE_SETLK, _i == 0 ? LOCK_NODE : FILE_NODE);
+    uint64_t held;
+
+    ck_assert(is_held_back(call));
+    ck_assert(!channel_pause(&channel));
+    held = queue_writeback();
+    is_locked = false;
+    (void)pthread_join(worker, NULL);
+    ck_assert(is_held_back(call));
+    reply(held);
+    await_served(call);
+}
+END_TEST
+
+/* The probe returns only after such a call's reply. */
+START_TEST(a_call_with_the_inode_lock_ends_the_doubt)
+{
+    static const struct {
+        uint32_t opcode;
+        uint32_t node;
+    } holders[] = { { FUSE_FSYNC, FILE_NODE },
+                    { FUSE_SETATTR, FILE_NODE },
+                    { FUSE_UNLINK, FUSE_ROOT_ID } };
+    pthread_t worker = end_writeback_during_close();
+    uint64_t call = queue_call(FUSE_SETLK, LOCK_NODE);
+
+    ck_assert(is_held_back(call));
+    await_served(queue((struct request){ .name = "file" }, holders[_i].opcode,
+                       holders[_i].node));
+    await_served(call);
+    is_locked = false;
+    (void)pthread_join(worker, NULL);
+}
+END_TEST
+
 START_TEST(direct_io_in_all_slots_starves_no_call)
 {
     uint64_t reads[N_SLOTS];
@@ -354,6 +442,9 @@ int main(void)
     tcase_add_test(tcase, a_withdrawn_request_holds_up_no_call);
     tcase_add_test(tcase, a_call_waits_for_a_writeback_that_has_no_slot);
     tcase_add_test(tcase, a_call_waits_for_the_second_writeback_of_a_page);
+    tcase_add_loop_test(tcase, a_call_waits_for_a_writeback_that_a_close_holds,
+                        0, 2);
+    tcase_add_loop_test(tcase, a_call_with_the_inode_lock_ends_the_doubt, 0, 3);
     tcase_add_test(tcase, direct_io_in_all_slots_starves_no_call);
     tcase_add_test(tcase, a_stalled_writeback_delays_only_calls_on_its_file);
     tcase_add_test(tcase, stalled_slots_hold_up_no_call);
