@@ -56,6 +56,12 @@ MUST_CHECK int fs_cache_lookup(struct client *client,
                                struct fs_entry *ret_entry,
                                bool *ret_is_alias);
 
+/* fs_fsync() for the kernel. It does nothing for a nameless file that was
+ * created without O_TMPFILE, as overlayfs does to copy a file up: fs_link()
+ * never gives that a name without its data, and can be deferred unless it was
+ * synced. */
+MUST_CHECK int fs_cache_fsync(struct fs_file *file);
+
 /* fs_create() for the kernel. Additional errors, in place of -EEXIST without
  * O_EXCL: -EISDIR; -ESTALE repeat the call (client/name/lost_creates.h) */
 MUST_CHECK int fs_cache_create(const struct fs_caller *caller,

@@ -303,6 +303,14 @@ int fs_fsync(struct fs_file *file)
     return fs_log_failure(file, "fsync", fs_sync_file(file));
 }
 
+int fs_cache_fsync(struct fs_file *file)
+{
+    return file->is_new && (file->flags & O_TMPFILE) == 0 &&
+                   inode_info(file->inode).is_draft
+               ? 0
+               : fs_fsync(file);
+}
+
 int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
 {
     struct file_locks *locks = file->client->locks;

@@ -16,6 +16,7 @@ fusefs_sources += files(
   'ops_name.c',
   'ops_snapshot.c',
   'ops_xattr.c',
+  'overlay.c',
   'snapdir.c',
   'statx.c',
   'syncfs.c',

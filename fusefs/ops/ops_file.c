@@ -5,10 +5,10 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "fusefs/ops/caller.h"
 #include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/intake.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/overlay.h"
 
 /* A WRITE carries at most 256 pages. A direct one loses up to two of them for
  * each buffer that is not aligned: this allows for 32 buffers. */
@@ -68,20 +68,6 @@ void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     }
 }
 
-/* Whether overlayfs, as it is mounted, tests for TMPFILE (ovl_make_workdir()).
- * Only a program's request has O_TMPFILE among its flags. After a refusal,
- * overlayfs copies files up under a temporary name. That needs fewer RPCs than
- * linking a draft that has been synced. Some kernels, such as Linux 6.1 before
- * 6.1.184, would also keep the draft's nameless entry, and then fail with
- * ESTALE. An overlay that an earlier client has accepted must go on working. */
-static bool is_overlay_probe(const struct fs_caller *caller,
-                             mode_t mode,
-                             int flags)
-{
-    return channel_is_tmpfile() && (flags & O_TMPFILE) == 0 &&
-           mode == S_IFREG && !caller_is_copying_up((uint32_t)caller->pid);
-}
-
 void ops_create(fuse_req_t req,
                 fuse_ino_t parent,
                 const char *name,
@@ -92,7 +78,8 @@ void ops_create(fuse_req_t req,
     struct fuse_entry_param entry;
     struct fs_created created;
     int rc = ops_is_snapshot(req, parent) ? -EROFS
-             : is_overlay_probe(&caller, mode, fi->flags)
+             : channel_is_tmpfile() &&
+                     overlay_must_refuse((uint32_t)caller.pid, mode, fi->flags)
                  ? -EOPNOTSUPP
                  : fs_cache_create(&caller, ops_ino(caller.client, parent),
                                    channel_is_tmpfile() ? NULL : name, mode,
@@ -380,8 +367,8 @@ void ops_fsync(fuse_req_t req,
 {
     (void)datasync;
     (void)ops_begin(req);
-    ops_reply_error(req,
-                    ops_is_snapshot(req, node) ? 0 : fs_fsync(ops_handle(fi)));
+    ops_reply_error(
+        req, ops_is_snapshot(req, node) ? 0 : fs_cache_fsync(ops_handle(fi)));
 }
 
 /* An fs_done_cb. Mapped pages are written between the last close(2) and the

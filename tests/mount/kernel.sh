@@ -57,6 +57,10 @@ echo old >"$work/image/config"
 mount -t overlay -o "lowerdir=$work/image,upperdir=$mnt/upper,workdir=$mnt/work" overlay "$work/container"
 echo new >>"$work/container/config"
 [ "$(xargs <"$work/container/config")" = "old new" ] || fail "the changed file is not readable"
+if has_linux 7.2 || { has_linux 6.12.101 && ! has_linux 6.13; }; then
+    python3 -c 'import os, sys; os.open(sys.argv[1], os.O_TMPFILE | os.O_WRONLY)' "$work/container" ||
+        fail "the overlay has no O_TMPFILE"
+fi
 umount "$work/container"
 python3 -c 'import os, sys; os.open(sys.argv[1], os.O_TMPFILE | os.O_WRONLY, 0)' "$mnt/work/work" ||
     fail "a program's O_TMPFILE is taken for that of overlayfs"

@@ -142,6 +142,7 @@ unit_tests = {
   'fusefs/ops/test_channel.c': [],
   'fusefs/ops/test_echo_reply.c': [],
   'fusefs/ops/test_inflight.c': [],
+  'fusefs/ops/test_overlay.c': [],
   'fusefs/ops/test_writebacks.c': [],
   'cluster/test_agreed_time.c': ['lib/host_dirs.c'],
   'cluster/test_block_client.c': [],
