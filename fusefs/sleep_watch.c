@@ -19,8 +19,9 @@
 /* The mount is quiet once this many polls in a row have found no request. */
 #define QUIET_POLLS 10u
 
-/* The longest delay of the sleep. */
-#define DRAIN_MS 10000
+/* The longest delay of the sleep. It outlasts a call that gets no reply within
+ * the default of `timeout=`. The kernel ends a lease's delay after 45 s. */
+#define DRAIN_MS 40000
 
 /* The longest hold after that, apart from the sleep, which this clock skips. A
  * hook may be waiting for a program that is held. */
