@@ -103,6 +103,7 @@ add_writer() {
 name=$(</srv/name) is_stopping=
 exec 3>"/mnt/gabion/$name.open"
 trap is_stopping=1 TERM
+[ -p /run/writer ] || mkfifo /run/writer
 write() {
     echo "$1" >&3
     echo "$1" >>"/mnt/gabion/$name.closed"
@@ -111,7 +112,7 @@ write() {
 for ((n = 1; ; n++)); do
     write "line $n"
     [ -z "$is_stopping" ] || break
-    sleep 0.3 || true
+    read -rt 0.3 <>/run/writer || true # sleep(1) would keep an emulated processor busy
 done
 write last
 WRITER
@@ -134,6 +135,7 @@ add_mount() {
 prepare_guest() {
     printf 'auto eth0\niface eth0 inet static\n    address 192.0.2.2/24\n' >"$root/etc/network/interfaces.d/eth0"
     echo '127.0.0.1 localhost host1' >"$root/etc/hosts"
+    systemctl --root="$root" --quiet mask getty.target timers.target # to save time
     boot
     inside env GABION_CLUSTER=host1 GABION_IDENTITY=/etc/gabion/admin.pem \
         sh -euc "$make_cluster systemctl start gabion-storaged@1; $add_client" >"$work/said" 2>&1 || fail "no cluster in the guest"
@@ -154,7 +156,7 @@ choose_cluster() {
     if [[ $1 == late || $1 == gone ]]; then cut_link; else mend_link; fi
 }
 
-# await WHAT CONDITION: in the guest
+# await WHAT CONDITION: in the guest, where each systemctl would take a second from the boot
 await() {
     inside timeout 300 sh -c "until $2; do sleep 2; done" >"$work/said" 2>&1 || fail "$name: $1"
 }
@@ -172,7 +174,7 @@ run_boot() {
     echo "$name" >"$root/srv/name"
     umount "$root"
     power_on
-    await "users cannot log in" 'systemctl is-active systemd-user-sessions'
+    await "users cannot log in" '[ -L /run/systemd/units/invocation:systemd-user-sessions.service ] && [ ! -e /run/nologin ]'
     if [[ $1 == late || $1 == gone ]]; then
         await "the mount is not retried" 'journalctl --boot --unit=mnt-gabion.mount --grep=retrying'
         inside test ! -e "/srv/$name" || fail "$name: the service writes without the mount"
