@@ -34,6 +34,7 @@ expat = dependency('expat', version: '>= 2.4')
 curl = dependency('libcurl', version: '>= 7.84')
 microhttpd = dependency('libmicrohttpd', version: '>= 0.9.71')
 systemd = dependency('libsystemd')
+libmount = dependency('mount', include_type: 'system')
 raft_why = '''libraft 0.15 (Debian 12) may lose acknowledged metadata: its leaders
 commit entries of earlier terms by counting replicas. Gabion needs cowsql/raft
 0.22.0 or 0.22.1: later versions change who frees entries. scripts/setup

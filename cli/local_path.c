@@ -42,22 +42,16 @@ static bool append(char path[PATH_MAX], const char *more)
 static const char *find_mount(const char *path,
                               struct mountpoint_line *ret_mount)
 {
-    FILE *file = fopen("/proc/self/mountinfo", "re");
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
     struct mountpoint_line mount;
     const char *rest = NULL;
-    char *line = NULL;
-    size_t capacity = 0;
 
     if (file == NULL) {
         return NULL;
     }
-    while (getline(&line, &capacity, file) > 0) {
-        size_t n;
+    while (mountpoint_read_line(file, &mount)) {
+        size_t n = mount.path[1] != '\0' ? strlen(mount.path) : 0;
 
-        if (mountpoint_parse_line(line, &mount) != 0) {
-            continue;
-        }
-        n = mount.path[1] != '\0' ? strlen(mount.path) : 0;
         if (strncmp(path, mount.path, n) == 0 &&
             (path[n] == '/' || path[n] == '\0') &&
             (rest == NULL || path + n >= rest)) {
@@ -65,7 +59,6 @@ static const char *find_mount(const char *path,
             rest = path + n;
         }
     }
-    free(line);
     (void)fclose(file);
     return rest != NULL && mountpoint_is_gabion(ret_mount) ? rest : NULL;
 }

@@ -68,8 +68,8 @@ static int run_in_background(const struct options *options,
         return print_error(&msg, DAEMON_EXIT_MOUNT);
     }
     if (!options->foreground &&
-        scope_leave_session(succession->origin->mountpoint, &msg) != 0) {
-        log_warn("the mount will end with this login session error=\"%s\"",
+        scope_enter(succession->origin->mountpoint, &msg) != 0) {
+        log_warn("the mount will end with this session or service error=\"%s\"",
                  msg.text);
     }
     log_under_mount_unit(succession);

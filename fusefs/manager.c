@@ -16,6 +16,11 @@
 
 #define QUERY_MS 1000
 
+bool manager_is_available(void)
+{
+    return geteuid() == 0 && sd_booted() > 0;
+}
+
 int manager_connect(int64_t timeout_ms, struct sd_bus **ret_bus)
 {
     int rc;
@@ -84,5 +89,50 @@ bool manager_is_in_unit(uint32_t tid, const char *prefix)
               strncmp(unit, prefix, strlen(prefix)) == 0;
 
     free(unit);
+    return is;
+}
+
+/* The name of this process's unit if it has that suffix, or NULL. The caller
+ * frees it. */
+static char *own_unit(const char *suffix)
+{
+    char *unit = NULL;
+    const char *dot =
+        sd_pid_get_unit(0, &unit) >= 0 ? strrchr(unit, '.') : NULL;
+
+    if (dot != NULL && strcmp(dot, suffix) == 0) {
+        return unit;
+    }
+    free(unit);
+    return NULL;
+}
+
+bool manager_is_in_mount_unit(void)
+{
+    char *unit = own_unit(".mount");
+    bool is = unit != NULL;
+
+    free(unit);
+    return is;
+}
+
+bool manager_is_in_forking_service(void)
+{
+    char *unit = own_unit(".service");
+    sd_bus *bus = NULL;
+    char *path = NULL;
+    char *type = NULL;
+    bool is = unit != NULL &&
+              (sd_bus_path_encode(MANAGER_PATH "/unit", unit, &path) < 0 ||
+               manager_connect(MANAGER_WAIT_MS, &bus) != 0 ||
+               sd_bus_get_property_string(bus, MANAGER_NAME, path,
+                                          MANAGER_NAME ".Service", "Type", NULL,
+                                          &type) < 0 ||
+               strcmp(type, "forking") == 0);
+
+    free(type);
+    free(path);
+    free(unit);
+    (void)sd_bus_close_unref(bus);
     return is;
 }

@@ -12,6 +12,7 @@ fusefs_sources = files(
   'mount_monitor.c',
   'mount_signals.c',
   'mountpoint.c',
+  'netdev.c',
   'option_list.c',
   'options.c',
   'remount.c',
@@ -30,14 +31,14 @@ subdir('echo')
 subdir('ops')
 
 fusefs_lib = static_library('fusefs', fusefs_sources,
-  c_args: '-DFUSE_USE_VERSION=312', dependencies: [client, fuse3, systemd])
-fusefs = declare_dependency(link_with: fusefs_lib, dependencies: [client, fuse3, systemd])
+  c_args: '-DFUSE_USE_VERSION=312', dependencies: [client, fuse3, libmount, systemd])
+fusefs = declare_dependency(link_with: fusefs_lib, dependencies: [client, fuse3, libmount, systemd])
 fusefs_program = executable('gabion-fusefs', 'main.c',
   c_args: '-DGABION_VERSION="' + meson.project_version() + '"',
   dependencies: fusefs, install: true)
 # What mount(8) and umount(8) run, if they find it: they look in /sbin only,
 # which is where --prefix=/usr puts it.
-foreach type : ['gabion', 'fuse.gabion']
+foreach type : ['gabion', 'fuse.gabion', 'fuseblk.gabion']
   install_symlink('mount.' + type, install_dir: get_option('sbindir'),
     pointing_to: '..' / get_option('bindir') / 'gabion-fusefs')
 endforeach

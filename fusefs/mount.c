@@ -21,6 +21,7 @@
 #include "fusefs/guard.h"
 #include "fusefs/idmap.h"
 #include "fusefs/mount_impl.h"
+#include "fusefs/netdev.h"
 #include "fusefs/ops/alias.h"
 #include "fusefs/ops/inflight.h"
 #include "fusefs/ops/intake.h"
@@ -462,12 +463,12 @@ static void warn_of_overlap(const struct mount *mount)
     if (!fs_find_overlap(mount->ops.client, mount->mountpoint, &other)) {
         return;
     }
-    log_warn(
-        "%s shows the same files, and cp or mv between the two mounts can "
-        "destroy a file; replace the mount on %s by 'mount --bind %s%s %s'",
-        other.path, other.is_outer ? mount->mountpoint : other.path,
-        other.is_outer ? other.path : mount->mountpoint, other.rest,
-        other.is_outer ? mount->mountpoint : other.path);
+    log_warn("%s shows the same files, and cp or mv between the two mounts can "
+             "destroy a file; replace the mount on %s by 'mount -o _netdev "
+             "--bind %s%s %s'",
+             other.path, other.is_outer ? mount->mountpoint : other.path,
+             other.is_outer ? other.path : mount->mountpoint, other.rest,
+             other.is_outer ? mount->mountpoint : other.path);
 }
 
 static int mount_on_directory(struct mount *mount)
@@ -499,6 +500,12 @@ static int mount_on_directory(struct mount *mount)
         is_read_only(mount) && has_inotify(mount);
     if (mount->succession->origin->refuses_changes && mount->own.id != 0) {
         mountpoint_set_read_only(mount->mountpoint);
+    }
+    rc = netdev_mark(mount->mountpoint);
+    if (rc != 0) {
+        log_warn("cannot add the option _netdev, so a shutdown may stop the "
+                 "network before this mount error=\"%s\"",
+                 err_text(rc));
     }
     auto_unmount_watch(&mount->own);
     warn_of_overlap(mount);

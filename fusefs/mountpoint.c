@@ -39,65 +39,59 @@
 
 int mountpoint_find(const char *path, struct mountpoint_line *ret_line)
 {
-    FILE *file = fopen("/proc/self/mountinfo", "re");
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
     struct mountpoint_line parsed;
-    char *line = NULL;
-    size_t capacity = 0;
     int rc = -ENOENT;
 
     if (file == NULL) {
         return -errno;
     }
-    while (getline(&line, &capacity, file) > 0) {
-        if (mountpoint_parse_line(line, &parsed) == 0 &&
-            strcmp(parsed.path, path) == 0) {
+    while (mountpoint_read_line(file, &parsed)) {
+        if (strcmp(parsed.path, path) == 0) {
             *ret_line = parsed;
             rc = 0;
         }
     }
-    free(line);
     (void)fclose(file);
     return rc;
 }
 
 bool mountpoint_is_automounter(void)
 {
-    FILE *file = fopen("/proc/self/mountinfo", "re");
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
     struct mountpoint_line parsed;
-    char *line = NULL;
-    size_t capacity = 0;
     bool is_found = false;
 
     if (file == NULL) {
         return false;
     }
-    while (!is_found && getline(&line, &capacity, file) > 0) {
-        is_found = mountpoint_parse_line(line, &parsed) == 0 &&
-                   parsed.autofs_group != 0 && parsed.autofs_group == getpgrp();
+    while (!is_found && mountpoint_read_line(file, &parsed)) {
+        is_found = parsed.autofs_group != 0 && parsed.autofs_group == getpgrp();
     }
-    free(line);
     (void)fclose(file);
     return is_found;
 }
 
+bool mountpoint_is_helper(void)
+{
+    return strncmp(program_invocation_short_name, "mount.", strlen("mount.")) ==
+           0;
+}
+
 bool mountpoint_is_bound(const struct mountpoint_line *mount, const char *path)
 {
-    FILE *file = fopen("/proc/self/mountinfo", "re");
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
     struct mountpoint_line parsed;
-    char *line = NULL;
-    size_t capacity = 0;
     bool is_found = false;
 
     if (file == NULL) {
         return false;
     }
-    while (!is_found && getline(&line, &capacity, file) > 0) {
-        is_found = mountpoint_parse_line(line, &parsed) == 0 &&
-                   parsed.device_major == mount->device_major &&
+    while (!is_found && mountpoint_read_line(file, &parsed)) {
+        is_found = parsed.device_major == mount->device_major &&
                    parsed.device_minor == mount->device_minor &&
                    strcmp(parsed.root + 1, path) == 0;
     }
-    free(line);
     (void)fclose(file);
     return is_found;
 }
@@ -122,20 +116,15 @@ static bool is_reachable(const struct mountpoint_line *mount)
 
 int mountpoint_update(struct mountpoint_line *mount)
 {
-    FILE *file = fopen("/proc/self/mountinfo", "re");
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
     struct mountpoint_line parsed;
-    char *line = NULL;
-    size_t capacity = 0;
     bool is_attached = false;
     bool has_children = false;
 
     if (file == NULL) {
         return -errno;
     }
-    while (getline(&line, &capacity, file) > 0) {
-        if (mountpoint_parse_line(line, &parsed) != 0) {
-            continue;
-        }
+    while (mountpoint_read_line(file, &parsed)) {
         if (is_same_mount(&parsed, mount)) {
             *mount = parsed;
             is_attached = true;
@@ -143,7 +132,6 @@ int mountpoint_update(struct mountpoint_line *mount)
             has_children = true;
         }
     }
-    free(line);
     (void)fclose(file);
     if (!is_attached) {
         return -ENOENT;

@@ -56,6 +56,9 @@ MUST_CHECK int mountpoint_find(const char *path,
  * process that accesses its mount points waits until they are mounted. */
 bool mountpoint_is_automounter(void);
 
+/* Whether mount(8) has started this program. */
+bool mountpoint_is_helper(void);
+
 /* Whether a bind mount shows the directory `path`, which is relative to the
  * root of the filesystem of `mount`. */
 bool mountpoint_is_bound(const struct mountpoint_line *mount, const char *path);

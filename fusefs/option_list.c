@@ -172,8 +172,9 @@ static int set_noatime(const struct setting_input *input)
 static const struct setting conf_rows[] = {
     SETTING_TEXT("identity", client.identity, set_identity, "FILE", NULL,
         "client key and certificate, from 'gabion client add'; by default "
-        "/etc/gabion/" MOUNT_SOURCE_IDENTITY " if it is readable. With 'none', "
-        "only nodes on loopback that do not use TLS can be reached"),
+        "/etc/gabion/" MOUNT_SOURCE_IDENTITY " if it is readable and a node "
+        "is not on loopback. With 'none', only nodes on loopback that do "
+        "not use TLS can be reached"),
     SETTING_NUMBER("timeout", client.timeout_ms, setting_time,
         1000, SETTING_TIME_MAX, "30s",
         "fail a call if the cluster is unreachable for this long"),
@@ -282,7 +283,7 @@ static const char *const ignored[] = {
     "group_id", "defaults", "_netdev", "nofail", "auto", "noauto", "user",
     "nouser", "users", "nousers", "owner", "noowner", "group", "nogroup",
     "comment", "lazytime", "nolazytime", "mand", "nomand", "iversion",
-    "noiversion", "silent", "loud",
+    "noiversion", "silent", "loud", "blksize",
 };
 /* clang-format on */
 

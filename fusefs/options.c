@@ -53,7 +53,10 @@ char *options_find_default_identity(const struct options *options)
 
     (void)snprintf(path, sizeof path, "%s/" MOUNT_SOURCE_IDENTITY,
                    dir != NULL && *dir != '\0' ? dir : "/etc/gabion");
-    return lacks_identity(options) && access(path, R_OK) == 0
+    return lacks_identity(options) &&
+                   !mount_source_is_loopback(options->seeds,
+                                             options->n_seeds) &&
+                   access(path, R_OK) == 0
                ? realpath(path, NULL)
                : NULL;
 }
@@ -178,6 +181,21 @@ static int parse_arguments(struct options *options,
     return key;
 }
 
+/* For a remount, mount(8) passes the source that the kernel shows. That of a
+ * fuseblk filesystem has no slash at its end (fusefs/fuseblk.h). */
+static char *copy_source(const struct arguments *arguments)
+{
+    const char *given = arguments->positional[0];
+    const char *colon = strrchr(given, ':');
+    bool is_cut = colon != NULL && colon[1] == '\0' &&
+                  strchr(given, '/') == NULL && arguments->list != NULL &&
+                  strstr(arguments->list, "remount") != NULL;
+    char *source;
+
+    return asprintf(&source, "%s%s", given, is_cut ? "/" : "") >= 0 ? source
+                                                                    : NULL;
+}
+
 static int take_positional(struct options *options,
                            const struct arguments *arguments,
                            struct errmsg *msg)
@@ -187,7 +205,7 @@ static int take_positional(struct options *options,
                    arguments->n_positional == 0 ? "SOURCE" : "MOUNTPOINT");
         return -EINVAL;
     }
-    options->source = strdup(arguments->positional[0]);
+    options->source = copy_source(arguments);
     options->mountpoint = strdup(arguments->positional[1]);
     if (options->source == NULL || options->mountpoint == NULL) {
         return -ENOMEM;

@@ -4,21 +4,40 @@
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <systemd/sd-bus.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "fusefs/manager.h"
+#include "fusefs/mountpoint.h"
 
 #define SCOPE_PREFIX "gabion-fusefs-"
 
-#define WAIT_MS 10000
 #define POLL_MS 5
 
-static bool is_in_session(void)
+static bool shares_mounts_with_manager(void)
 {
-    return manager_is_in_unit(0, "session-") || manager_is_in_unit(0, "user@");
+    struct stat own;
+    struct stat manager;
+
+    return stat("/proc/self/ns/mnt", &own) == 0 &&
+           stat("/proc/1/ns/mnt", &manager) == 0 &&
+           own.st_ino == manager.st_ino;
+}
+
+/* A service with a namespace of its own takes its mounts with it. One of the
+ * type "forking" may have the client as its main process. */
+static bool must_leave(void)
+{
+    if (manager_is_in_unit(0, "session-") || manager_is_in_unit(0, "user@")) {
+        return true;
+    }
+    if (manager_is_in_mount_unit() || !shares_mounts_with_manager()) {
+        return false;
+    }
+    return mountpoint_is_automounter() ||
+           (mountpoint_is_helper() && !manager_is_in_forking_service());
 }
 
 bool scope_is_own(void)
@@ -31,7 +50,7 @@ static int start_scope(const char *description)
 {
     char name[64];
     sd_bus *bus;
-    int rc = manager_connect(WAIT_MS, &bus);
+    int rc = manager_connect(MANAGER_WAIT_MS, &bus);
 
     /* The scope outlives this process after an upgrade, so a pid may recur. */
     (void)snprintf(name, sizeof name, SCOPE_PREFIX "%d-%llx.scope",
@@ -56,9 +75,9 @@ static int start_scope(const char *description)
 /* systemd moves the process only when it runs the job. Errors: -ETIMEDOUT */
 static int await_move(void)
 {
-    int64_t deadline_ms = clock_mono_ms() + WAIT_MS;
+    int64_t deadline_ms = clock_mono_ms() + MANAGER_WAIT_MS;
 
-    while (is_in_session()) {
+    while (!scope_is_own()) {
         if (clock_mono_ms() >= deadline_ms) {
             return -ETIMEDOUT;
         }
@@ -67,12 +86,12 @@ static int await_move(void)
     return 0;
 }
 
-int scope_leave_session(const char *mountpoint, struct errmsg *msg)
+int scope_enter(const char *mountpoint, struct errmsg *msg)
 {
     char description[256];
     int rc;
 
-    if (geteuid() != 0 || sd_booted() <= 0 || !is_in_session()) {
+    if (!manager_is_available() || !must_leave()) {
         return 0;
     }
     (void)snprintf(description, sizeof description, "Gabion client for %s",

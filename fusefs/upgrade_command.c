@@ -67,22 +67,18 @@ static bool upgrade_named(const char *given)
 /* A filesystem with several mount points is upgraded once. */
 static bool upgrade_all(void)
 {
-    static const char table[] = "/proc/self/mountinfo";
-    FILE *file = fopen(table, "re");
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
     struct mountpoint_line mount;
     dev_t *done = NULL;
     size_t n_done = 0;
-    char *line = NULL;
-    size_t capacity = 0;
     bool ok = true;
 
     if (file == NULL) {
-        return complain(table, err_text(errno));
+        return complain(MOUNTPOINT_TABLE, err_text(errno));
     }
-    while (getline(&line, &capacity, file) > 0) {
-        bool is_due = mountpoint_parse_line(line, &mount) == 0 &&
-                      is_upgradable(&mount) &&
-                      mountpoint_locate(&mount) != -ENOENT;
+    while (mountpoint_read_line(file, &mount)) {
+        bool is_due =
+            is_upgradable(&mount) && mountpoint_locate(&mount) != -ENOENT;
 
         for (size_t i = 0; is_due && i < n_done; i++) {
             is_due = done[i] != makedev(mount.device_major, mount.device_minor);
@@ -93,7 +89,6 @@ static bool upgrade_all(void)
         ok = (!is_due || upgrade(mount.path, false)) && ok;
     }
     free(done);
-    free(line);
     (void)fclose(file);
     return ok;
 }

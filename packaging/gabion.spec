@@ -11,7 +11,7 @@ BuildRequires:  pkgconfig(fuse3) >= 3.14, pkgconfig(grpc), pkgconfig(libisal)
 BuildRequires:  pkgconfig(expat), pkgconfig(jansson), pkgconfig(libzstd), pkgconfig(libcurl) >= 7.84
 BuildRequires:  pkgconfig(libmicrohttpd), pkgconfig(libprotobuf-c), pkgconfig(raft) >= 0.22
 BuildRequires:  pkgconfig(raft) <= 0.22.1
-BuildRequires:  pkgconfig(sqlite3) >= 3.40, pkgconfig(libsystemd), pkgconfig(openssl) >= 3.0
+BuildRequires:  pkgconfig(sqlite3) >= 3.40, pkgconfig(libsystemd), pkgconfig(mount), pkgconfig(openssl) >= 3.0
 BuildRequires:  gf-complete-devel, jerasure-devel
 
 %description
@@ -124,6 +124,7 @@ getent passwd gabion-s3 >/dev/null ||
 %{_bindir}/gabion-fusefs
 %{_sbindir}/mount.gabion
 %{_sbindir}/mount.fuse.gabion
+%{_sbindir}/mount.fuseblk.gabion
 %{_sbindir}/umount.fuse.gabion
 %{_sbindir}/umount.fuseblk.gabion
 %{_unitdir}-generators/gabion-fstab-generator

@@ -53,7 +53,7 @@ if meson.can_run_host_binaries()
       depends: quoted_programs, install: true,
       install_dir: get_option('mandir') / 'man' + page.split('.')[-1])
   endforeach
-  foreach name : ['gabion-fusefs', 'mount.fuse.gabion', 'umount.fuse.gabion', 'umount.fuseblk.gabion']
+  foreach name : ['gabion-fusefs', 'mount.fuse.gabion', 'mount.fuseblk.gabion', 'umount.fuse.gabion', 'umount.fuseblk.gabion']
     install_symlink(name + '.8', pointing_to: 'mount.gabion.8', install_dir: get_option('mandir') / 'man8')
   endforeach
   install_symlink('gabion-transfer.1', pointing_to: 'gabion.1', install_dir: get_option('mandir') / 'man1')

@@ -93,6 +93,7 @@ home 'microhttpd' '^(common/metrics_http\.c|(tests/unit/)?gateway/http/|ctl/dash
 home 'gnutls' '^gateway/http/exchange\.c'
 home 'expat' '^(gateway/protocol/xml_reader|transfer/store/s3_document)\.c'
 home 'curl' '^(gateway/events/webhook_client|transfer/store/s3_client)\.c'
+home 'libmount' '^fusefs/netdev\.c'
 home 'systemd' '^(storaged/(journal|notify)\.c|fusefs/(manager|scope|syslog_forwarder)\.c|tests/sim/)'
 home 'fuse' '^(fusefs/|tests/bench/(hdd|limit))'
 home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/log/raft_log|tests/)'

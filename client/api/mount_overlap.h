@@ -29,6 +29,11 @@ bool mount_overlap_find(const struct client_config *config,
                         const char *mountpoint,
                         struct mount_overlap *ret_overlap);
 
+/* Whether it would find a mount of this source. */
+bool mount_overlap_has_source(const struct client_config *config,
+                              const struct cluster_map *map,
+                              const char *source);
+
 /* mount_overlap_find() for a connected client. */
 bool fs_find_overlap(const struct client *client,
                      const char *mountpoint,

@@ -2,6 +2,7 @@
  * HOST[:PORT][,HOST[:PORT]...]:/[SUBDIR]. Pure functions. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/err.h"
@@ -21,3 +22,7 @@ MUST_CHECK int mount_source_parse(const char *source,
                                   char **ret_subdir,
                                   struct errmsg *msg);
 void mount_source_free_seeds(char **seeds, size_t n_seeds);
+
+/* Whether these addresses may be reached without TLS. Such a mount has no
+ * default identity. */
+bool mount_source_is_loopback(char *const *seeds, size_t n_seeds);

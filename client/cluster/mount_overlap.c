@@ -115,7 +115,8 @@ static bool compare_directories(const struct search *search,
 }
 
 static bool overlaps(const struct search *search,
-                     const struct mountpoint_line *line,
+                     const char *source,
+                     const char *root,
                      struct mount_overlap *ret_overlap)
 {
     char **seeds;
@@ -123,13 +124,11 @@ static bool overlaps(const struct search *search,
     char *subdir;
     bool is_found;
 
-    if (mount_source_parse(line->source, &seeds, &n_seeds, &subdir, NULL) !=
-        0) {
+    if (mount_source_parse(source, &seeds, &n_seeds, &subdir, NULL) != 0) {
         return false;
     }
-    is_found = compare_directories(search, subdir, line->root, ret_overlap) &&
+    is_found = compare_directories(search, subdir, root, ret_overlap) &&
                is_same_cluster(search, seeds, n_seeds);
-    (void)snprintf(ret_overlap->path, PATH_MAX, "%s", line->path);
     mount_source_free_seeds(seeds, n_seeds);
     free(subdir);
     return is_found;
@@ -142,11 +141,9 @@ bool mount_overlap_find(const struct client_config *config,
 {
     struct search search = { .config = config, .map = map };
     FILE *file =
-        config->snapshot == NULL ? fopen("/proc/self/mountinfo", "re") : NULL;
+        config->snapshot == NULL ? fopen(MOUNTPOINT_TABLE, "re") : NULL;
     struct mountpoint_line line;
     struct mount_overlap overlap;
-    char *text = NULL;
-    size_t capacity = 0;
     bool is_found = false;
 
     if (file == NULL) {
@@ -154,16 +151,26 @@ bool mount_overlap_find(const struct client_config *config,
     }
     (void)snprintf(search.directory, PATH_MAX, "/%s", config->subdir);
     while (!(is_found && ret_overlap->is_outer) &&
-           getline(&text, &capacity, file) > 0) {
-        if (mountpoint_parse_line(text, &line) == 0 &&
-            mountpoint_is_gabion(&line) && strcmp(line.path, mountpoint) != 0 &&
-            overlaps(&search, &line, &overlap) &&
+           mountpoint_read_line(file, &line)) {
+        if (mountpoint_is_gabion(&line) && strcmp(line.path, mountpoint) != 0 &&
+            overlaps(&search, line.source, line.root, &overlap) &&
             (!is_found || overlap.is_outer)) {
             *ret_overlap = overlap;
+            (void)snprintf(ret_overlap->path, PATH_MAX, "%s", line.path);
             is_found = true;
         }
     }
-    free(text);
     (void)fclose(file);
     return is_found;
+}
+
+bool mount_overlap_has_source(const struct client_config *config,
+                              const struct cluster_map *map,
+                              const char *source)
+{
+    struct search search = { .config = config, .map = map };
+    struct mount_overlap unused;
+
+    (void)snprintf(search.directory, PATH_MAX, "/%s", config->subdir);
+    return config->snapshot == NULL && overlaps(&search, source, "/", &unused);
 }

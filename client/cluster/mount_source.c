@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/config.h"
+#include "common/rpc_address.h"
 
 #define NODES_MAX 1024u
 
@@ -99,4 +100,14 @@ int mount_source_parse(const char *source,
     *ret_seeds = seeds;
     *ret_n_seeds = n_seeds;
     return 0;
+}
+
+bool mount_source_is_loopback(char *const *seeds, size_t n_seeds)
+{
+    for (size_t i = 0; i < n_seeds; i++) {
+        if (!rpc_address_is_loopback(seeds[i])) {
+            return false;
+        }
+    }
+    return true;
 }

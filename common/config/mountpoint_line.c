@@ -89,3 +89,16 @@ int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
     complete_source(ret_line);
     return 0;
 }
+
+bool mountpoint_read_line(FILE *table, struct mountpoint_line *ret_line)
+{
+    char *line = NULL;
+    size_t capacity = 0;
+    bool is_found = false;
+
+    while (!is_found && getline(&line, &capacity, table) > 0) {
+        is_found = mountpoint_parse_line(line, ret_line) == 0;
+    }
+    free(line);
+    return is_found;
+}

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdio.h>
 #include <sys/types.h>
 
 #include "common/err.h"
@@ -25,3 +26,9 @@ MUST_CHECK int mountpoint_parse_line(const char *line,
 
 /* Whether the mount has one of the types of a Gabion filesystem. */
 bool mountpoint_is_gabion(const struct mountpoint_line *line);
+
+#define MOUNTPOINT_TABLE "/proc/self/mountinfo"
+
+/* Parse the next line of an open table, and skip malformed ones. Returns false
+ * at its end. */
+bool mountpoint_read_line(FILE *table, struct mountpoint_line *ret_line);

@@ -2,6 +2,7 @@ ctl_sources += files(
   'setup.c',
   'setup_bind.c',
   'setup_identity.c',
+  'setup_planned.c',
   'setup_trial.c',
   'setup_units.c',
 )

@@ -14,6 +14,7 @@
 #include "ctl/host/host_service.h"
 #include "ctl/setup/setup_bind.h"
 #include "ctl/setup/setup_identity.h"
+#include "ctl/setup/setup_planned.h"
 #include "ctl/setup/setup_trial.h"
 #include "ctl/setup/setup_units.h"
 
@@ -155,6 +156,7 @@ static int plan_entry(struct setup *setup, struct errmsg *msg)
     const char *options = setup->request->options;
     struct setup_entry *entry = &setup->entry;
     struct mount_overlap other;
+    const char *planned;
     struct client_config config = { .seeds = setup->seeds,
                                     .n_seeds = setup->n_seeds,
                                     .subdir = choose_subdir(setup) };
@@ -166,12 +168,25 @@ static int plan_entry(struct setup *setup, struct errmsg *msg)
         options != NULL ? arena_printf(&setup->arena, ",%s", options) : "";
     config.snapshot = strstr(entry->options, ",snapshot=");
     rc = setup_units_check_text("source", entry->what, msg);
-    if (rc == 0 &&
-        mount_overlap_find(&config, setup->map, entry->where, &other)) {
-        rc = setup_bind_consider(&other, setup->identity, entry, &setup->arena,
-                                 msg);
+    if (rc != 0) {
+        return rc;
     }
-    return rc;
+    planned = setup_planned_find(&config, setup->map, &setup->arena);
+    if (planned != NULL) { /* this triggers an automount */
+        (void)access(arena_printf(&setup->arena, "%s/.", planned), F_OK);
+    }
+    if (mount_overlap_find(&config, setup->map, entry->where, &other)) {
+        return setup_bind_consider(&other, setup->identity, entry,
+                                   &setup->arena, msg);
+    }
+    if (planned != NULL) {
+        errmsg_set(msg,
+                   "%s is set up to show some of the same files: mount it "
+                   "first, so that this can become a bind mount",
+                   planned);
+        return -EEXIST;
+    }
+    return 0;
 }
 
 /* ------------------------------------------------------------------ changes */
@@ -192,6 +207,8 @@ static int try_and_install(struct setup *setup, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
+    is_default =
+        is_default && !mount_source_is_loopback(setup->seeds, setup->n_seeds);
     if (!has_stable_device) {
         (void)fputs("Note: this machine gives the mount no loop device, so its "
                     "device number may change at each boot.\n",

@@ -15,8 +15,6 @@
 #include "common/text/utf8.h"
 #include "ctl/util/program.h"
 
-#define UNIT_DIR "/etc/systemd/system/"
-
 #define UNIT_HEAD                             \
     "# Written by 'gabion client setup'.\n"   \
     "[Unit]\nDescription=Gabion filesystem\n" \
@@ -25,7 +23,7 @@
 
 struct unit {
     char name[UNIT_NAME_SIZE];
-    char path[sizeof UNIT_DIR + UNIT_NAME_SIZE];
+    char path[sizeof SETUP_UNIT_DIR + UNIT_NAME_SIZE];
 };
 
 /* Errors: -ENAMETOOLONG */
@@ -34,8 +32,8 @@ static int find_unit(const char *where, const char *type, struct unit *ret_unit)
     int rc = unit_name_of_path(where, type, ret_unit->name);
 
     if (rc == 0) {
-        (void)snprintf(ret_unit->path, sizeof ret_unit->path, UNIT_DIR "%s",
-                       ret_unit->name);
+        (void)snprintf(ret_unit->path, sizeof ret_unit->path,
+                       SETUP_UNIT_DIR "%s", ret_unit->name);
     }
     return rc;
 }

@@ -6,6 +6,8 @@
 #include "common/err.h"
 #include "ctl/setup/setup.h"
 
+#define SETUP_UNIT_DIR "/etc/systemd/system/"
+
 /* The strings are borrowed, and have passed setup_units_check_text(). */
 struct setup_entry {
     enum setup_form form;

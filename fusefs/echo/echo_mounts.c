@@ -44,24 +44,20 @@ static void read_table(struct echo_mounts *mounts, dev_t device, FILE *table)
     struct mountpoint_line mount;
     uint64_t *parents = NULL;
     size_t n_parents = 0;
-    char *line = NULL;
-    size_t capacity = 0;
 
-    while (getline(&line, &capacity, table) > 0) {
-        if (mountpoint_parse_line(line, &mount) == 0 &&
-            makedev(mount.device_major, mount.device_minor) == device) {
+    while (mountpoint_read_line(table, &mount)) {
+        if (makedev(mount.device_major, mount.device_minor) == device) {
             (void)add(&parents, &n_parents, mount.id);
         }
     }
     rewind(table);
-    while (n_parents > 0 && getline(&line, &capacity, table) > 0) {
-        if (mountpoint_parse_line(line, &mount) == 0 && mount.path[0] == '/' &&
+    while (n_parents > 0 && mountpoint_read_line(table, &mount)) {
+        if (mount.path[0] == '/' &&
             contains(parents, n_parents, mount.parent_id)) {
             (void)add(&mounts->names, &mounts->n_names,
                       hash_name(strrchr(mount.path, '/') + 1));
         }
     }
-    free(line);
     free(parents);
 }
 

@@ -2,7 +2,7 @@
 # The example automount unit mounts at the first access, unmounts when it is idle without losing
 # what was not saved, and mounts again. The machine is that of boot.sh.
 #
-#   automount.sh BUILD-FOLDER [--short]    --short: without a crash and an upgrade of the second mount
+#   automount.sh BUILD-FOLDER [--short]    --short: without a crash, an upgrade and the autofs daemon
 # shellcheck source=tests/install/over_usr.sh
 . "$(dirname "$0")/over_usr.sh"
 set -eu -o pipefail
@@ -40,6 +40,7 @@ done
 sed 's/,host2,host3//; s/^Options=/&writeback_time=60s,/' /usr/share/doc/gabion/examples/mnt-gabion.mount >"$units/mnt-gabion.mount"
 sed 's/^TimeoutIdleSec=.*/TimeoutIdleSec=2/' /usr/share/doc/gabion/examples/mnt-gabion.automount >"$units/mnt-gabion.automount"
 systemctl --root="$root" --quiet enable mnt-gabion.automount
+ln -s /dev/null "$units/nfs-client.target" # autofs wants it
 
 echo "the machine boots without a cluster"
 boot
@@ -63,6 +64,15 @@ if [ "${2:-}" != --short ]; then
         echo fourth >>file'
     step "the idle timeout of the successor" 'await is_idle'
     step "a third mount" 'test "$(xargs </mnt/gabion/file)" = "first second third fourth"'
+    step "the autofs daemon" 'await is_idle
+        echo "automount: files" >>/etc/nsswitch.conf
+        echo "/mnt/auto /etc/auto.gabion" >/etc/auto.master
+        echo "all -fstype=gabion,identity=/etc/gabion/admin.pem host1:/" >/etc/auto.gabion
+        systemctl start autofs
+        exec 3>>/mnt/auto/all/file
+        systemctl restart autofs
+        echo fifth >&3
+        grep -x fifth /mnt/auto/all/file'
 fi
 [ -z "$(has_failed)" ] || fail "failed: $(has_failed)"
 power_off 300

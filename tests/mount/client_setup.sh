@@ -11,7 +11,9 @@ mkdir "$work"/{upper,work}
 mount -t overlay -o "lowerdir=/etc,upperdir=$work/upper,workdir=$work/work" overlay /etc
 rm -rf /etc/gabion /etc/fstab /etc/systemd/system/*.*mount
 export XDG_STATE_HOME=$work/state
-node=127.0.0.1:$((port + 1))
+echo "127.0.0.1 localhost host1" >"$work/hosts"
+mount --bind "$work/hosts" /etc/hosts
+node=host1:$((port + 1))
 
 # setup NAME MOUNTPOINT [OPTION...]
 setup() {
@@ -37,6 +39,7 @@ add_client web
 add_client ann --path /ann --owner 0
 add_client gone
 gabion client remove gone >/dev/null
+sed -i "s/^Cluster: .*/Cluster: $node/" "$work"/{web,ann,gone}.pem
 
 echo "a failure leaves nothing behind"
 expect_error "has been removed" setup gone "$mnt"
@@ -62,16 +65,25 @@ echo text >"$mnt/home/file"
 gabion-fusefs --upgrade "$mnt" >/dev/null || fail "an upgrade loses the default identity"
 expect_error "already a mount point" setup web "$mnt"
 mkdir "$work/plain"
-expect_error "$node" mount -t gabion "$node:/" "$work/plain" -o identity=none,timeout=1s
+expect_error "needs an identity" mount -t gabion "$node:/" "$work/plain" -o identity=none
+expect_error "127.0.0.1" mount -t gabion "127.0.0.1:$((port + 1)):/" "$work/plain" -o timeout=1s
+
+echo "a remount without a line in fstab"
+mv /etc/fstab /etc/fstab.kept
+mount -o remount,ro "$mnt" || fail "no remount"
+expect_error "Read-only" touch "$mnt/file"
+expect_error "cannot change the option 'hard'" mount -o remount,hard "$mnt"
+mount -o remount,rw "$mnt"
+mv /etc/fstab.kept /etc/fstab
 
 echo "overlapping mounts"
-mount -t gabion "localhost:$((port + 1)):/home" "$work/plain" 2>"$work/said"
-grep -qF "mount --bind $mnt/home $work/plain'" "$work/said" || fail "no warning of an outer mount: $(cat "$work/said")"
+mount -t gabion "localhost:$((port + 1)):/home" "$work/plain" -o identity=/etc/gabion/web.pem 2>"$work/said"
+grep -qF "mount -o _netdev --bind $mnt/home $work/plain'" "$work/said" || fail "no warning of an outer mount: $(cat "$work/said")"
 umount "$mnt"
 expect_error "already in /etc/fstab" setup web "$mnt"
 expect_error "$work/plain shows a part" setup web "$work/all"
 mount "$mnt" 2>"$work/said"
-grep -qF "mount --bind $mnt/home $work/plain'" "$work/said" || fail "no warning of an inner mount: $(cat "$work/said")"
+grep -qF "mount -o _netdev --bind $mnt/home $work/plain'" "$work/said" || fail "no warning of an inner mount: $(cat "$work/said")"
 umount "$work/plain"
 expect_error "cannot have the option 'hard'" setup web "$work/my home" --path /home --options hard
 unit=$(systemd-escape --path --suffix=mount "$mnt")
@@ -86,9 +98,17 @@ grep -q "may have other rights" "$work/said" || fail "no warning for another ide
 echo "an incremental backup after mounting in another order"
 [ "$(n_archived)" = 1 ] || fail "the full backup has no file"
 umount "$mnt" "$work/ann"
+expect_error "$mnt is set up to show" setup web "$work/plain" --path /home
 mount "$work/ann"
 mount -t gabion "$node:/home" "$work/plain" 2>"$work/said"
 [ ! -s "$work/said" ] || fail "a warning for separate directories: $(cat "$work/said")"
 mount "$mnt" 2>/dev/null
 [ "$(n_archived)" = 0 ] || fail "the incremental backup is a full one"
 umount "$mnt" "$work/ann" "$work/plain"
+
+echo "a unit that is not started"
+: >/etc/fstab
+printf '%s\r\n' '[Mount]' "What = $node:/home" "Where=$work/100%%" Type=gabion >/etc/systemd/system/other.mount
+expect_error "$work/100% is set up to show" setup web "$mnt"
+setup web "$mnt" --path /ann --cluster "localhost:$((port + 1))" | contains ",identity=/etc/gabion/web.pem" ||
+    fail "a mount of localhost relies on the default identity"

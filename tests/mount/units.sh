@@ -53,7 +53,7 @@ gabion cluster create /etc/gabion host1
 systemctl enable --now gabion-storaged@1
 until gabion status; do sleep 0.2; done
 gabion client add web /srv/web.pem
-for name in short session later hard; do gabion volume create /$name; done'
+for name in short session later hard hand; do gabion volume create /$name; done'
 
 echo "the one command"
 inside gabion client setup /srv/web.pem /mnt/gabion --options hard,timeout=3s,writeback_time=60s >"$work/said" 2>&1 ||
@@ -78,6 +78,18 @@ systemd-run --quiet --scope --unit=session-7 mount /mnt/session'
 await_status /mnt/session "connected to the cluster"
 kill_client /short
 wait_inside touch /mnt/short/file || fail "no client follows a crash"
+
+echo "a service mounts by hand"
+for options in rw ${GABION_TEST_LINUX:+stable_device}; do # a container has no loop devices
+    run "mounting from a service" "mkdir -p /mnt/hand; systemd-run --quiet --wait mount -t gabion host1:/hand /mnt/hand -o $options"
+    inside touch /mnt/hand/file || fail "the mount has ended with the service"
+    wait_inside sh -c 'systemctl show --property=After /mnt/hand | grep -w remote-fs-pre.target' ||
+        fail "a shutdown would stop the node before a mount with $options"
+    run "unmounting" 'umount /mnt/hand'
+done
+run "a service of the type forking" 'systemd-run --quiet --unit=forking -p Type=forking mount -t gabion host1:/hand /mnt/hand
+touch /mnt/hand/file; systemctl is-active forking; systemctl stop forking
+if mountpoint /mnt/hand; then exit 1; fi'
 
 echo "a cluster that is late"
 put '/run/systemd/system/mnt-late\x20r.mount.d/quick.conf' '[Unit]' JobRunningTimeoutSec=1s

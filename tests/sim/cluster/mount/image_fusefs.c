@@ -10,6 +10,7 @@
 #include "fusefs/guard.h"
 #include "fusefs/manager.h"
 #include "fusefs/mount_impl.h"
+#include "fusefs/netdev.h"
 #include "fusefs/ops/caller.h"
 #include "fusefs/respawn.h"
 #include "fusefs/scope.h"
@@ -29,6 +30,7 @@ REPLACE(mount_signals_start);
 REPLACE(mount_signals_stop);
 REPLACE(scope_is_own);
 REPLACE(manager_is_stopping);
+REPLACE(netdev_mark);
 REPLACE(sleep_watch_new);
 REPLACE(mount_locate);
 REPLACE(mountpoint_set_readahead);
@@ -123,6 +125,12 @@ void sim_mount_signals_stop(struct mount *mount)
 }
 
 /* ---------------------- the machine, which has no systemd and never sleeps */
+
+int sim_netdev_mark(const char *mountpoint)
+{
+    (void)mountpoint;
+    return 0;
+}
 
 bool sim_scope_is_own(void)
 {

@@ -1,0 +1,13 @@
+/* Tells systemd that a mount by hand needs the network.
+ *
+ * systemd knows NFS by its type, but Gabion only by the option _netdev. Without
+ * that it would stop the network and this machine's nodes while services still
+ * write to the mount. It reads the option from libmount's table of the options
+ * that the kernel does not keep. */
+#pragma once
+
+#include "common/err.h"
+
+/* Add the option to the new mount on this canonical path, unless fstab or a
+ * unit decides on it. Errors: -ENOENT; those of libmount */
+MUST_CHECK int netdev_mark(const char *mountpoint);
