@@ -247,6 +247,24 @@ int channel_resend(int fd)
     return send_header(fd, 0, NOTIFY_RESEND);
 }
 
+/* The kernel locks the inode, and then finds that it is no directory
+ * (fuse_reverse_inval_entry()). libfuse would log that as an error. */
+void channel_await_inode_lock(int fd, uint64_t node)
+{
+    struct {
+        struct fuse_out_header header;
+        struct fuse_notify_inval_entry_out entry;
+        char name[8];
+    } message = {
+        .header = { .len = sizeof message, .error = FUSE_NOTIFY_INVAL_ENTRY },
+        .entry = { .parent = node, .namelen = sizeof message.name - 1 },
+        .name = "nothing",
+    };
+    ssize_t n = write(fd, &message, sizeof message);
+
+    (void)n;
+}
+
 int channel_prune(int fd, const uint64_t *nodes, size_t n)
 {
     struct prune_message message = {

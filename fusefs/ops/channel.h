@@ -93,6 +93,9 @@ bool channel_is_awaited(int fd, uint64_t unique);
  * Errors: -EINVAL Linux before 6.9 */
 int channel_resend(int fd);
 
+/* Have the kernel take and release the inode lock of this regular file. */
+void channel_await_inode_lock(int fd, uint64_t node);
+
 /* Request that the kernel drop the nodes' unused directory entries, and so
  * forget those that are not in use. Takes no directory lock, unlike the
  * notifications that libfuse offers. Errors: -EINVAL Linux before 6.18; those

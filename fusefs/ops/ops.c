@@ -294,13 +294,11 @@ static bool may_be_mapped(void *userdata, uint64_t node)
         context->client, node != 0 ? ops_ino(context->client, node) : 0);
 }
 
-/* The kernel locks the inode, and then finds that it is no directory
- * (fuse_reverse_inval_entry()). */
 static void probe(void *userdata, uint64_t node)
 {
     const struct ops_context *context = userdata;
 
-    (void)fuse_lowlevel_notify_inval_entry(context->session, node, "-", 1);
+    channel_await_inode_lock(fuse_session_fd(context->session), node);
 }
 
 static bool has_name(void *userdata,

@@ -8,3 +8,4 @@ up_and_mount
 client=$(mount_pid)
 cluster mount "$work/second" >/dev/null
 python3 "$here/munmap.py" "$mnt" "$work/second" "$client"
+! grep "writing device" "$work/cluster/mount.log" || fail "the mount logs errors"
