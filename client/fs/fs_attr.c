@@ -228,6 +228,10 @@ void fs_fill_attr(const struct client *client,
         ret_attr->cache_ms = 0;
     }
     file_put(file);
+    if (S_ISREG(latest.mode)) {
+        inode_stores_protect_pages(inode, &latest, client->cache.device,
+                                   fs_st_ino(client, latest.ino));
+    }
     inode_pages_export_size(inode, &latest);
     fs_fill_stat(&latest, &ret_attr->stat);
     ret_attr->birth_ns = latest.birth_ns;

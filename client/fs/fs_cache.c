@@ -353,6 +353,7 @@ static int write_back(const struct fs_caller *caller,
         return -ENOSPC;
     }
     handle->has_written_back = true;
+    inode_stores_note_writeback(handle->inode);
     mapped_files_note_write(&client->mapped, client->inodes,
                             inode_number(handle->inode),
                             handle->is_new ? 1 : handle->data_version);

@@ -36,6 +36,7 @@ struct inode_stores {
     unsigned n_checks;
     bool is_mapped; /* the result of the last check */
     bool may_be_direct;
+    bool has_new_times; /* from a write-back, and the kernel has older ones */
 } HINT;
 
 /* The state of a file in the kernel's page cache: see inode_pages.h. */
@@ -55,6 +56,7 @@ struct inode_pages {
     uint32_t n_reading TRANSIENT;  /* see inode_pages_begin_read() */
     uint32_t n_getattrs TRANSIENT; /* see inode_pages_begin_getattr() */
     uint32_t n_scans_stale HINT;   /* scans that have found stale pages */
+    uint32_t kernel_rights HINT; /* a hash of the mode and owner that it has */
     struct inode_stores stores HINT;
     bool was_opened REBUILT;
     bool is_cached; /* the kernel may have pages */
@@ -333,3 +335,6 @@ struct file *inode_take_file_locked(struct inode *inode);
 /* Keep the now unused file for the next open, evicting the file that has been
  * idle longest. Returns the file that the caller must put. */
 struct file *inode_retire_file_locked(struct inode *inode);
+
+/* Make the kernel discard the attributes that it is about to be given. */
+void inode_overtake_kernel_attr(struct inode_table *table, uint64_t ino);

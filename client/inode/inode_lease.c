@@ -308,6 +308,11 @@ static int invalidate(struct inode_table *table, uint64_t ino)
 /* The kernel ignores attributes that it requested before an invalidation,
  * except those that first make the inode known to it. It does not report when
  * those have arrived. */
+void inode_overtake_kernel_attr(struct inode_table *table, uint64_t ino)
+{
+    (void)invalidate(table, ino);
+}
+
 void inode_invalidate_kernel_attr(struct inode_table *table, uint64_t ino)
 {
     int64_t began_ms = clock_mono_ms();

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/hash_table.h"
 #include "common/thread/process.h"
 
 #include "client/inode/inode_impl.h"
@@ -165,4 +166,41 @@ bool inode_stores_may_be_direct(struct inode *inode,
         stores->next_search_ns = copy.next_search_ns;
     }
     return copy.may_be_direct;
+}
+
+void inode_stores_note_writeback(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.stores.has_new_times = inode->pages.n_read_write > 0;
+}
+
+static bool has_only_new_times(struct inode *inode, const Gabion__Attr *attr)
+{
+    const uint32_t rights[] = { attr->mode, attr->uid, attr->gid };
+    uint32_t hash = (uint32_t)hash_buffer(0, rights, sizeof rights);
+    struct inode_pages *pages = &inode->pages;
+
+    LOCK_GUARD(&inode->table->lock);
+    pages->stores.has_new_times &=
+        attr->size == pages->kernel_size && hash == pages->kernel_rights;
+    pages->kernel_rights = hash;
+    return pages->stores.has_new_times;
+}
+
+/* The kernel discards the attributes of a request that an invalidation has
+ * overtaken (fuse_change_attributes()). stat(2) still returns them. */
+void inode_stores_protect_pages(struct inode *inode,
+                                const Gabion__Attr *attr,
+                                dev_t st_dev,
+                                uint64_t st_ino)
+{
+    if (!has_only_new_times(inode, attr)) {
+        return;
+    }
+    if (inode_stores_may_be_direct(inode, st_dev, st_ino)) {
+        inode_overtake_kernel_attr(inode->table, inode->ino);
+        return;
+    }
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.stores.has_new_times = false;
 }

@@ -42,3 +42,15 @@ bool inode_stores_were_likely(struct inode *inode);
 bool inode_stores_may_be_direct(struct inode *inode,
                                 dev_t st_dev,
                                 uint64_t st_ino);
+
+/* The kernel is about to write pages of the file back. */
+void inode_stores_note_writeback(struct inode *inode);
+
+/* The kernel is about to be given these attributes of a regular file, and would
+ * drop its pages at a new mtime. If only a write-back has changed them, and
+ * inode_stores_may_be_direct(), make it pass them on without keeping them.
+ * Call before inode_pages_export_size(). */
+void inode_stores_protect_pages(struct inode *inode,
+                                const Gabion__Attr *attr,
+                                dev_t st_dev,
+                                uint64_t st_ino);

@@ -155,8 +155,10 @@ def looking_at_a_file_loses_no_direct_read_into_its_mapping(path, other):
         mapping.flush()
         yield
 
-    look = ("import os, sys\nfd = os.open(sys.argv[1], os.O_RDONLY)\nprint(flush=True)\n"
-            "while True: os.stat(sys.argv[1]); os.lseek(fd, 0, os.SEEK_HOLE)")
+    # It also starts a write-back, as the kernel may at any time.
+    look = ("import ctypes, os, sys\nfd = os.open(sys.argv[1], os.O_RDONLY)\nprint(flush=True)\n"
+            "while True:\n    os.stat(sys.argv[1]); os.lseek(fd, 0, os.SEEK_HOLE)\n"
+            "    ctypes.CDLL(None).sync_file_range(fd, ctypes.c_long(0), ctypes.c_long(0), 2)")
 
     def is_read_whole(is_daemon):
         with open(path, "w+b", buffering=0) as file, \
@@ -174,9 +176,8 @@ def looking_at_a_file_loses_no_direct_read_into_its_mapping(path, other):
                     looker.kill()
         return read(other) == content
 
-    # If the kernel happens to write pages back meanwhile, it sees a new mtime and drops all itself.
     for is_daemon in False, True:
-        assert any(is_read_whole(is_daemon) for _ in range(4)), is_daemon
+        assert is_read_whole(is_daemon), is_daemon
 
 
 def direct_io_into_a_file_of_the_same_number_hides_no_store(path, _):
