@@ -135,7 +135,9 @@ add_mount() {
 prepare_guest() {
     printf 'auto eth0\niface eth0 inet static\n    address 192.0.2.2/24\n' >"$root/etc/network/interfaces.d/eth0"
     echo '127.0.0.1 localhost host1' >"$root/etc/hosts"
-    systemctl --root="$root" --quiet mask getty.target timers.target # to save time
+    # These take a third of an emulated boot, and no mount depends on them.
+    systemctl --root="$root" --quiet mask {getty,timers}.target {dev-{hugepages,mqueue},sys-kernel-{debug,tracing}}.mount \
+        {modprobe@{configfs,dm_mod,drm,efi_pstore},e2scrub_reap,systemd-{udev-trigger,random-seed,update-utmp{,-runlevel}}}.service
     boot
     inside env GABION_CLUSTER=host1 GABION_IDENTITY=/etc/gabion/admin.pem \
         sh -euc "$make_cluster systemctl start gabion-storaged@1; $add_client" >"$work/said" 2>&1 || fail "no cluster in the guest"
