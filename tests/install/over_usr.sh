@@ -18,6 +18,8 @@ install_over_usr() {
     prefix=$(meson introspect --buildoptions "$1" |
         python3 -c 'import json, sys; print(*[o["value"] for o in json.load(sys.stdin) if o["name"] == "prefix"])')
     meson install -C "$1" --no-rebuild --quiet --destdir "$2" >/dev/null
+    # The kernel stacks only two overlays, and the root of a guest is one.
+    [ "$prefix" = /usr ] || mount --mkdir -t overlay -o "lowerdir=$2$prefix:$prefix" overlay "$2/prefix"
     mount -t overlay -o "lowerdir=$2$prefix:/usr" overlay /usr
-    [ "$prefix" = /usr ] || mount -t overlay -o "lowerdir=$2$prefix:$prefix" overlay "$prefix"
+    [ "$prefix" = /usr ] || { mount --move "$2/prefix" "$prefix" && rmdir "$2/prefix"; }
 }
