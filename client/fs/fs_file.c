@@ -209,6 +209,9 @@ int fs_create(const struct fs_caller *caller,
 
 void fs_cache_cancel_open(struct fs_file *file)
 {
+    if ((file->flags & O_TRUNC) != 0) {
+        fs_cache_miss_truncation(file->client, inode_number(file->inode));
+    }
     inode_pages_close(file->inode, fs_is_read_write(file));
     fs_free_handle(file);
 }

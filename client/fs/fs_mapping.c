@@ -117,6 +117,16 @@ void fs_cache_write_mapped(struct client *client,
     inode_put(inode);
 }
 
+void fs_cache_miss_truncation(struct client *client, uint64_t ino)
+{
+    struct inode *inode = inode_find(client->inodes, ino);
+
+    if (inode != NULL) {
+        inode_pages_mark_stale(inode, 0);
+    }
+    inode_put(inode);
+}
+
 bool fs_cache_may_be_mapped(struct client *client, uint64_t ino)
 {
     struct inode *inode;

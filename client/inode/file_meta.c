@@ -184,6 +184,7 @@ static int submit_change(struct file_meta_rpc *meta,
     inode_change_begin(meta->inodes, ino, &change);
     rc = session_submit(meta->session, ino, op, &result);
     attr = session_result_attr(&result, ino);
+    change.sets_size = op->body_case == GABION__OP__BODY_SET_ATTR;
     inode_change_end(&change, attr);
     if (rc == 0) {
         *ret_attr = fs_data_attr(attr);

@@ -491,9 +491,7 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
             inode->was_written = true;
             inode_update_ledger_locked(inode);
         }
-        if (change->has_extents) {
-            inode_pages_committed_locked(inode);
-        }
+        inode_pages_changed_locked(inode, change);
         file = attr->nlink == 0 ? inode_retire_file_locked(inode) : NULL;
     }
     if (attr == NULL || !is_alone) {

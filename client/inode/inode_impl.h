@@ -305,8 +305,9 @@ bool inode_pages_are_valid_locked(const struct inode *inode);
 /* Start to drop the listing of an open directory that is no longer owned. */
 void inode_pages_disowned_locked(struct inode *inode);
 
-/* The inode's attributes are the result of a commit of data by this mount. */
-void inode_pages_committed_locked(struct inode *inode);
+/* The inode's attributes are the result of this mount's change. */
+void inode_pages_changed_locked(struct inode *inode,
+                                const struct inode_change *change);
 
 /* inode_lease.c -------------------------------------------------------------
  */

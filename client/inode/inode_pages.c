@@ -101,12 +101,21 @@ bool inode_pages_are_valid_locked(const struct inode *inode)
     return !is_stale_locked(inode) && !inode->pages.is_invalidating;
 }
 
-/* A commit of data raises the version by one. So if the version is one more
- * than that of the pages, no other mount has written in between. */
-void inode_pages_committed_locked(struct inode *inode)
+/* The kernel has applied this mount's writes and truncations to its pages. Each
+ * raises the version by one. So if the version is one more than that of the
+ * pages, no other mount has written in between. A truncation to the present
+ * size raises nothing, but at a size that is new to it the kernel drops all. */
+void inode_pages_changed_locked(struct inode *inode,
+                                const struct inode_change *change)
 {
-    if (inode->pages.version + 1 == inode->attr.data_version) {
-        inode->pages.version++;
+    struct inode_pages *pages = &inode->pages;
+    bool is_own = change->has_extents ||
+                  (change->is_commit && inode_is_owned_locked(inode)) ||
+                  (change->sets_size && pages->kernel_size != UINT64_MAX &&
+                   pages->kernel_size != inode->attr.size);
+
+    if (is_own && pages->version + 1 == inode->attr.data_version) {
+        pages->version++;
     }
 }
 

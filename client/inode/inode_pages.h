@@ -1,8 +1,8 @@
 /* Keeps the kernel's page cache consistent with the files' data.
  *
  * An inode records the data version from which the kernel's pages were read.
- * The pages are stale when the inode has another version, unless a commit of
- * this mount produced it. Size and mtime play no part.
+ * The pages are stale when the inode has another version, unless a commit or
+ * a truncation of this mount produced it. Size and mtime play no part.
  *
  * The pages of a directory hold its listing, which is valid for as long as the
  * mount owns the directory. The kernel itself notices the mount's own changes.

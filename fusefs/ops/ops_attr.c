@@ -81,20 +81,29 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 struct setattr_request {
     fuse_req_t req;
     uint64_t ino;
+    bool is_alias;
     struct fs_setattr set;
 };
 
+/* Older kernels accept the attributes in this reply even if they have been
+ * invalidated in the meantime, so they must not be cached. */
 static void serve_setattr(const void *argument)
 {
     const struct setattr_request *request = argument;
     const struct fs_caller caller = ops_begin_caller(request->req);
+    bool truncates = (request->set.valid & FUSE_SET_ATTR_SIZE) != 0;
     struct fs_attr attr;
     int rc = fs_setattr(&caller, request->ino, &request->set, &attr);
 
-    /* Older kernels accept the attributes in this reply even if they have been
-     * invalidated in the meantime, so they must not be cached. */
-    attr.cache_ms = 0;
-    reply_attr(request->req, rc, &attr);
+    if (truncates && (rc != 0 || request->is_alias)) {
+        fs_cache_miss_truncation(caller.client, request->ino);
+    }
+    if (rc != 0) {
+        ops_reply_error(request->req, rc);
+    } else if (fuse_reply_attr(ops_end(request->req), &attr.stat, 0) != 0 &&
+               truncates) {
+        fs_cache_miss_truncation(caller.client, request->ino);
+    }
 }
 
 /* Dirty pages of mappings are written back before an mtime is set, or they
@@ -110,6 +119,7 @@ void ops_setattr(fuse_req_t req,
     const struct setattr_request request = {
         .req = req,
         .ino = ops_ino(client, node),
+        .is_alias = alias_is(node),
         .set = { .valid = (unsigned)to_set,
                  .mode = stat->st_mode,
                  .uid = stat->st_uid,

@@ -50,6 +50,9 @@ void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     rc = alias_is(node) && alias_note_open(node)
              ? -ESTALE
              : fs_open(&caller, ino, fi->flags, &file);
+    if ((fi->flags & O_TRUNC) != 0 && (rc != 0 || alias_is(node))) {
+        fs_cache_miss_truncation(caller.client, ino);
+    }
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;
