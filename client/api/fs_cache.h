@@ -99,6 +99,11 @@ void fs_cache_note_thread(struct fs_file *file, uint32_t thread);
 /* The cache is bypassed for the file, whatever fs_cache_open() has returned. */
 void fs_cache_bypass(struct fs_file *file);
 
+/* The cache has taken the attributes that fs_setattr() has returned. */
+void fs_cache_note_attr(struct client *client,
+                        uint64_t ino,
+                        const struct stat *stat);
+
 /* The file may have been truncated, but the cache has not done the same to its
  * pages. */
 void fs_cache_miss_truncation(struct client *client, uint64_t ino);

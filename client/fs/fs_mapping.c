@@ -117,6 +117,19 @@ void fs_cache_write_mapped(struct client *client,
     inode_put(inode);
 }
 
+void fs_cache_note_attr(struct client *client,
+                        uint64_t ino,
+                        const struct stat *stat)
+{
+    struct inode *inode =
+        S_ISREG(stat->st_mode) ? inode_find(client->inodes, ino) : NULL;
+
+    if (inode != NULL) {
+        inode_stores_note_attr(inode, stat);
+    }
+    inode_put(inode);
+}
+
 void fs_cache_miss_truncation(struct client *client, uint64_t ino)
 {
     struct inode *inode = inode_find(client->inodes, ino);

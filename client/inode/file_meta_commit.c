@@ -299,6 +299,7 @@ static int begin_sending(struct file_meta_rpc *meta,
 
         inode_change_begin_before(meta->inodes, write->ino, last, change);
         change->has_extents = write->n_extents + count_holes(write) > 0;
+        change->sets_size = write->sets_size;
         sending->op.commit_writes->file[i]->shown_ctime_ns =
             shown_ctime_of(change, write);
     }
@@ -485,6 +486,7 @@ static int defer_commit(const struct file_meta_rpc *meta,
     assert(what->n_objects == 0); /* which the shard could refuse (W1) */
     inode_change_begin_before(meta->inodes, write->ino, UINT64_MAX, &change);
     change.has_extents = write->n_extents > 0;
+    change.sets_size = write->sets_size;
     if (change.inode != NULL && !write->basis.is_late &&
         inode_info(change.inode).is_owned && inode_attr(change.inode, &attr) &&
         attr.data_version == write->basis.data_version && attr.allocated == 0 &&

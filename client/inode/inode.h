@@ -168,7 +168,7 @@ struct inode_change {
     bool is_commit;    /* begun by inode_change_begin_before() */
     bool is_overtaken; /* see inode_change_begin_before() */
     bool has_extents;  /* set by the caller: a commit that stores data */
-    bool sets_size;    /* likewise: a truncation of its own */
+    bool sets_size;    /* likewise: a truncation, or a commit with one */
 };
 
 /* Begin a change of the inode, which need not be in the table. Replies to

@@ -56,7 +56,7 @@ struct inode_pages {
     uint32_t n_reading TRANSIENT;  /* see inode_pages_begin_read() */
     uint32_t n_getattrs TRANSIENT; /* see inode_pages_begin_getattr() */
     uint32_t n_scans_stale HINT;   /* scans that have found stale pages */
-    uint32_t kernel_rights HINT; /* a hash of the mode and owner that it has */
+    uint32_t kernel_rights HINT;   /* see inode_stores.c; 0: not known */
     struct inode_stores stores HINT;
     bool was_opened REBUILT;
     bool is_cached; /* the kernel may have pages */

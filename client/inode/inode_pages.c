@@ -103,16 +103,16 @@ bool inode_pages_are_valid_locked(const struct inode *inode)
 
 /* The kernel has applied this mount's writes and truncations to its pages. Each
  * raises the version by one. So if the version is one more than that of the
- * pages, no other mount has written in between. A truncation to the present
- * size raises nothing, but at a size that is new to it the kernel drops all. */
+ * pages, no other mount has written in between. A truncation without a commit
+ * may raise nothing, but at a size that is new to it the kernel drops all. */
 void inode_pages_changed_locked(struct inode *inode,
                                 const struct inode_change *change)
 {
     struct inode_pages *pages = &inode->pages;
+    bool is_new_size = pages->kernel_size != UINT64_MAX &&
+                       pages->kernel_size != inode->attr.size;
     bool is_own = change->has_extents ||
-                  (change->is_commit && inode_is_owned_locked(inode)) ||
-                  (change->sets_size && pages->kernel_size != UINT64_MAX &&
-                   pages->kernel_size != inode->attr.size);
+                  (change->sets_size && (change->is_commit || is_new_size));
 
     if (is_own && pages->version + 1 == inode->attr.data_version) {
         pages->version++;

@@ -174,16 +174,43 @@ void inode_stores_note_writeback(struct inode *inode)
     inode->pages.stores.has_new_times = inode->pages.n_read_write > 0;
 }
 
+static uint32_t hash_rights(uint32_t mode,
+                            uint32_t uid,
+                            uint32_t gid,
+                            uint32_t n_links)
+{
+    const uint32_t values[] = { mode, uid, gid, n_links };
+
+    return (uint32_t)hash_buffer(0, values, sizeof values) | 1u;
+}
+
+void inode_stores_note_attr(struct inode *inode, const struct stat *stat)
+{
+    LOCK_GUARD(&inode->table->lock);
+    if (inode->pages.kernel_size == (uint64_t)stat->st_size) {
+        inode->pages.kernel_rights =
+            hash_rights(stat->st_mode, stat->st_uid, stat->st_gid,
+                        (uint32_t)stat->st_nlink);
+    }
+}
+
+/* The kernel may discard any reply but that to a SETATTR, or the first one for
+ * an inode. So it is known to have the size and `kernel_rights` only until
+ * another reply differs from those. */
 static bool has_only_new_times(struct inode *inode, const Gabion__Attr *attr)
 {
-    const uint32_t rights[] = { attr->mode, attr->uid, attr->gid };
-    uint32_t hash = (uint32_t)hash_buffer(0, rights, sizeof rights);
+    uint32_t hash = hash_rights(attr->mode, attr->uid, attr->gid, attr->nlink);
     struct inode_pages *pages = &inode->pages;
 
     LOCK_GUARD(&inode->table->lock);
-    pages->stores.has_new_times &=
-        attr->size == pages->kernel_size && hash == pages->kernel_rights;
-    pages->kernel_rights = hash;
+    if (pages->kernel_size == UINT64_MAX &&
+        !inode_is_referenced_locked(inode)) {
+        pages->kernel_rights = hash;
+    } else if (attr->size != pages->kernel_size ||
+               hash != pages->kernel_rights) {
+        pages->kernel_rights = 0;
+    }
+    pages->stores.has_new_times &= pages->kernel_rights != 0;
     return pages->stores.has_new_times;
 }
 

@@ -12,6 +12,7 @@
  * data, and for the times of stat(2) only if they are likely. Thread-safe. */
 #pragma once
 
+#include <sys/stat.h>
 #include <sys/types.h>
 
 #include "client/inode/inode.h"
@@ -45,6 +46,9 @@ bool inode_stores_may_be_direct(struct inode *inode,
 
 /* The kernel is about to write pages of the file back. */
 void inode_stores_note_writeback(struct inode *inode);
+
+/* The kernel has taken these attributes from the reply to a SETATTR. */
+void inode_stores_note_attr(struct inode *inode, const struct stat *stat);
 
 /* The kernel is about to be given these attributes of a regular file, and would
  * drop its pages at a new mtime. If only a write-back has changed them, and

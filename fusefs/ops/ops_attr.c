@@ -100,8 +100,12 @@ static void serve_setattr(const void *argument)
     }
     if (rc != 0) {
         ops_reply_error(request->req, rc);
-    } else if (fuse_reply_attr(ops_end(request->req), &attr.stat, 0) != 0 &&
-               truncates) {
+        return;
+    }
+    rc = fuse_reply_attr(ops_end(request->req), &attr.stat, 0);
+    if (rc == 0 && !request->is_alias) {
+        fs_cache_note_attr(caller.client, request->ino, &attr.stat);
+    } else if (rc != 0 && truncates) {
         fs_cache_miss_truncation(caller.client, request->ino);
     }
 }

@@ -180,6 +180,34 @@ def looking_at_a_file_loses_no_direct_read_into_its_mapping(path, other):
         assert is_read_whole(is_daemon), is_daemon
 
 
+def direct_io_hides_no_change_of_another_mount(path, other):
+    def is_readable_by_others():
+        return subprocess.run(["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups",
+                               "cat", "/dev/stdin"], stdin=file, capture_output=True).returncode == 0
+
+    with open(path, "w+b", buffering=0) as file, open(other, "r+b", buffering=0) as second, \
+            open(os.open(path, os.O_RDONLY | os.O_DIRECT)):
+        file.write(bytes(BLOCK))
+        with mmap.mmap(file.fileno(), BLOCK) as mapping:
+            def store():
+                mapping[0] = 1
+                mapping.flush()
+
+            store()
+            os.link(other, other + ".link")
+            os.unlink(path)
+            os.link(path + ".link", path)
+
+            os.chmod(path, 0o644)
+            assert is_readable_by_others()
+            second.write(b"x")
+            os.chmod(other, 0o600)
+            os.fsync(second.fileno())
+            os.pread(file.fileno(), 1, 0)
+            store()
+            assert not is_readable_by_others()
+
+
 def direct_io_into_a_file_of_the_same_number_hides_no_store(path, _):
     def read_directly(twin):
         with open(twin, "r+b") as file, mmap.mmap(file.fileno(), BLOCK):
@@ -369,6 +397,7 @@ checks.run([seeks_find_the_stores_to_a_mapping, copies_have_the_stores_to_a_mapp
             stat_shows_the_stores_to_a_mapping_that_has_become_read_only,
             stat_shows_the_stores_of_a_child,
             looking_at_a_file_loses_no_direct_read_into_its_mapping,
+            direct_io_hides_no_change_of_another_mount,
             a_set_id_file_replaces_another,
             a_commit_keeps_the_ctime_of_a_later_change, only_programs_change_what_stat_has_shown,
             rsync_preallocates_sparse_files, blocks_are_those_of_ext4_before_and_after_commits,
