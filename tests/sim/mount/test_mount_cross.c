@@ -362,12 +362,32 @@ START_TEST(a_change_after_the_move_is_seen_through_the_new_name)
 }
 END_TEST
 
+/* Move a saved file, and link the next. Whether the mount owns them, and so
+ * defers both ops, depends on the schedule. Returns the first one's number. */
+static size_t defer_move_and_link(void)
+{
+    for (size_t i = 100; i < 120; i += 2) {
+        put(0, i);
+        put(0, i + 1);
+        sync_mover();
+        seen.n_messages = seen.n_crossing = 0;
+        move(0, 1, i);
+        ck_assert_int_eq(mount_sim_link(mover, path(0, i + 1), path(2, i + 1)),
+                         0);
+        if (seen.n_messages == 0) {
+            return i;
+        }
+    }
+    ck_abort_msg("the ops are never deferred");
+}
+
 /* The replay finds the ops applied in the first case, and applies them in the
  * second. */
 START_TEST(a_lost_session_neither_loses_nor_repeats_ops)
 {
     static const enum calls_sim_fault faults[] = { CALLS_SIM_LOSE_RESULTS,
                                                    CALLS_SIM_PARTITION };
+    size_t file;
 
     begin(1);
     for (uint32_t i = 0; i < 3 * N_SHARDS; i++) { /* lease all directories */
@@ -375,12 +395,7 @@ START_TEST(a_lost_session_neither_loses_nor_repeats_ops)
     }
     sync_mover();
     thread_sim_sleep_ms(5000); /* for a heartbeat of each shard */
-    put(0, 1);
-    put(0, 2);
-    sync_mover();
-    move(0, 1, 1);
-    ck_assert_int_eq(mount_sim_link(mover, path(0, 2), path(2, 2)), 0);
-    ck_assert_uint_eq(seen.n_crossing, 0); /* both are deferred */
+    file = defer_move_and_link();
     calls_sim_set_fault(client_of(mover)->meta, faults[_i]);
     thread_sim_sleep_ms(2000);
     calls_sim_set_fault(client_of(mover)->meta, CALLS_SIM_PARTITION);
@@ -389,9 +404,9 @@ START_TEST(a_lost_session_neither_loses_nor_repeats_ops)
     calls_sim_set_fault(NULL, CALLS_SIM_NONE);
     thread_sim_sleep_ms(40000);
     ck_assert(_i == 0 ? seen.n_crossing == 2 : seen.n_crossing >= 4);
-    check(other, path(1, 1), 1, 1);
-    check_gone(other, path(0, 1));
-    check(other, path(2, 2), 2, 2);
+    check(other, path(1, file), file, 1);
+    check_gone(other, path(0, file));
+    check(other, path(2, file + 1), file + 1, 2);
     end();
 }
 END_TEST
