@@ -182,8 +182,8 @@ def looking_at_a_file_loses_no_direct_read_into_its_mapping(path, other):
 
 def direct_io_hides_no_change_of_another_mount(path, other):
     def is_readable_by_others():
-        return subprocess.run(["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups",
-                               "cat", "/dev/stdin"], stdin=file, capture_output=True).returncode == 0
+        cat = "setpriv --reuid=nobody --regid=nogroup --clear-groups cat /dev/stdin".split()
+        return subprocess.run(cat, stdin=file, capture_output=True).returncode == 0
 
     with open(path, "w+b", buffering=0) as file, open(other, "r+b", buffering=0) as second, \
             open(os.open(path, os.O_RDONLY | os.O_DIRECT)):
