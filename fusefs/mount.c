@@ -213,6 +213,9 @@ static void ready(void *context)
     log_set_level(mount->options->log_level);
     log_info("mounted source=%s mountpoint=%s", mount->options->source,
              mount->mountpoint);
+    if (mount->late_warning != NULL) {
+        log_warn("%s", mount->late_warning);
+    }
     mount_monitor_attach(mount);
 }
 
@@ -455,20 +458,27 @@ int mount_open_channel(struct mount *mount)
                : fuse_session_custom_io(mount->ops.session, &device_io, device);
 }
 
-/* Each mount has a device number of its own. */
-static void warn_of_overlap(const struct mount *mount)
+/* Each mount has a device number of its own. A script that mounts one directory
+ * twice does so on purpose, and may take any output for an error. */
+static void warn_of_overlap(struct mount *mount)
 {
     struct mount_overlap other;
 
     if (!fs_find_overlap(mount->ops.client, mount->mountpoint, &other)) {
         return;
     }
-    log_warn("%s shows the same files, and cp or mv between the two mounts can "
-             "destroy a file; replace the mount on %s by 'mount -o _netdev "
-             "--bind %s%s %s'",
-             other.path, other.is_outer ? mount->mountpoint : other.path,
-             other.is_outer ? other.path : mount->mountpoint, other.rest,
-             other.is_outer ? mount->mountpoint : other.path);
+    mount->late_warning = arena_printf(
+        &mount->succession->arena,
+        "%s shows the same files, and cp or mv between the two mounts can "
+        "destroy a file; replace the mount on %s by 'mount -o _netdev --bind "
+        "%s%s %s'",
+        other.path, other.is_outer ? mount->mountpoint : other.path,
+        other.is_outer ? other.path : mount->mountpoint, other.rest,
+        other.is_outer ? mount->mountpoint : other.path);
+    if (other.rest[0] != '\0' || isatty(STDERR_FILENO)) {
+        log_warn("%s", mount->late_warning);
+        mount->late_warning = NULL;
+    }
 }
 
 static int mount_on_directory(struct mount *mount)

@@ -33,7 +33,8 @@ struct mount {
     struct metrics_http *metrics REBUILT; /* owned; NULL if disabled */
     pid_t guard REBUILT;                  /* 0: none */
     struct mount_monitor monitor REBUILT;
-    struct sleep_watch *sleep REBUILT; /* owned; may be NULL */
+    struct sleep_watch *sleep REBUILT;  /* owned; may be NULL */
+    const char *late_warning TRANSIENT; /* for the log alone; may be NULL */
     pthread_t main_thread;
     pthread_t signal_thread;
     /* Guards is_attached and ops.channel.inflight; held while mounting. */

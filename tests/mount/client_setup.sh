@@ -85,6 +85,12 @@ expect_error "$work/plain shows a part" setup web "$work/all"
 mount "$mnt" 2>"$work/said"
 grep -qF "mount -o _netdev --bind $mnt/home $work/plain'" "$work/said" || fail "no warning of an inner mount: $(cat "$work/said")"
 umount "$work/plain"
+mount -t gabion "$node:/" "$work/plain" 2>"$work/said"
+[ ! -s "$work/said" ] || fail "a script's second mount of a directory says: $(cat "$work/said")"
+umount "$work/plain"
+mount -t gabion "$node:/" "$work/plain" -o "log_file=$work/twice.log"
+wait_until 10 grep -qF "bind $mnt $work/plain'" "$work/twice.log" || fail "the log has no warning of the same directory"
+umount "$work/plain"
 expect_error "cannot have the option 'hard'" setup web "$work/my home" --path /home --options hard
 unit=$(systemd-escape --path --suffix=mount "$mnt")
 add_line "$mnt/home $work/my\\040home none bind,_netdev,x-systemd.requires=${unit//\\/\\134}" web "$work/my home" --path /home

@@ -50,7 +50,7 @@ fi
 umount /dev/loop-control
 
 echo "tools"
-said=$(mount -a 2>&1 && mount -a 2>&1) && ! grep -v "$other shows the same files" <<<"$said" || fail "mount -a: $said"
+said=$(mount -a 2>&1 && mount -a 2>&1) && [ -z "$said" ] || fail "mount -a: $said"
 [[ $(findmnt -no SOURCE "$mnt") == "${source%/}"* ]] || fail "findmnt: $(findmnt "$mnt")"
 findmnt --mtab -O _netdev "$mnt" >/dev/null || fail "systemd would not see _netdev"
 mount -o remount,ro "$mnt"

@@ -24,8 +24,7 @@ for options in defaults nonempty; do
     "$fusefs" "$seed_node:/" "$work/full" -o $options 2>"$work/said.$options" || fail "a stray file keeps it from mounting"
     fusermount3 -u "$work/full"
 done
-grep -q "not empty.*$work/full" "$work/said.defaults" && ! grep -v "$mnt shows the same files" "$work/said.nonempty" ||
-    fail "$(tail "$work"/said.*)"
+grep -q "not empty.*$work/full" "$work/said.defaults" && [ ! -s "$work/said.nonempty" ] || fail "$(tail "$work"/said.*)"
 expect_error "127.0.0.1:1" "$fusefs" "127.0.0.1:1:/" "$other" -o timeout=1s
 expect_error "nowhere" "$fusefs" "$seed_node:/nowhere" "$other"
 expect_error "no-source" "$fusefs" no-source "$other"
