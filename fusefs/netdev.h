@@ -1,4 +1,4 @@
-/* Tells systemd that a mount by hand needs the network.
+/* Marks a mount by hand as a network mount, for systemd.
  *
  * systemd knows NFS by its type, but Gabion only by the option _netdev. Without
  * that it would stop the network and this machine's nodes while services still

@@ -65,7 +65,8 @@ void writebacks_await(struct writebacks *table);
  * for other requests on its file. */
 void writebacks_remove(struct writebacks *table, uint64_t unique);
 
-/* Call while the workers still read requests, before they are told to end. */
+/* Start no further probe, and wait for those in progress. The workers must
+ * still be reading requests. */
 void writebacks_stop(struct writebacks *table);
 
 /* Whether a thread may be waiting for requests to be read. */

@@ -52,9 +52,9 @@ warns_before 6.18 "sync and syncfs will not save"
 unmount_other
 
 echo "overlayfs reads the files that it has copied up"
-mkdir "$work"/{image,container} "$mnt"/{upper,work}
+mkdir "$work"/{image,container} "$mnt"/{upper,scratch}
 echo old >"$work/image/config"
-mount -t overlay -o "lowerdir=$work/image,upperdir=$mnt/upper,workdir=$mnt/work" overlay "$work/container"
+mount -t overlay -o "lowerdir=$work/image,upperdir=$mnt/upper,workdir=$mnt/scratch" overlay "$work/container"
 echo new >>"$work/container/config"
 [ "$(xargs <"$work/container/config")" = "old new" ] || fail "the changed file is not readable"
 if has_linux 7.2 || { has_linux 6.12.101 && ! has_linux 6.13; }; then
@@ -62,5 +62,5 @@ if has_linux 7.2 || { has_linux 6.12.101 && ! has_linux 6.13; }; then
         fail "the overlay has no O_TMPFILE"
 fi
 umount "$work/container"
-python3 -c 'import os, sys; os.open(sys.argv[1], os.O_TMPFILE | os.O_WRONLY, 0)' "$mnt/work/work" ||
+python3 -c 'import os, sys; os.open(sys.argv[1], os.O_TMPFILE | os.O_WRONLY, 0)' "$mnt/scratch/work" ||
     fail "a program's O_TMPFILE is taken for that of overlayfs"

@@ -95,7 +95,9 @@ def hand_over_during_close(path, other, hand_over):
     def resume_client():
         os.sched_setaffinity(0, processor)
         checks.eventually(lambda: state_of(client) == "T", "the client is not stopped")
-        time.sleep(1)  # newer kernels block the main process until then
+        # This is the length of the pause. The main process cannot end it, because on newer
+        # kernels its munmap waits for the client.
+        time.sleep(1)
         os.kill(client, signal.SIGCONT)
         while True:
             pass
