@@ -97,6 +97,7 @@ static int extend(struct apply *apply, uint64_t ino, struct byte_set *bytes)
     while ((rc = meta_range_lease_next(rows, &lease)) == 0) {
         end = MIN(end, byte_set_meet(endless, lease.bytes));
     }
+    (void)sqlite3_reset(rows);
     if (rc != -ENOENT || end < bytes->end) {
         return rc != -ENOENT ? rc : -EBUSY;
     }

@@ -17,6 +17,7 @@ int meta_range_lease_next(sqlite3_stmt *rows,
             .bytes.stride = meta_sql_u64(rows, 3),
             .bytes.length = meta_sql_u64(rows, 4),
         };
+        rc = byte_set_is_valid(ret_lease->bytes) ? 0 : -EBADMSG;
     }
     return rc;
 }

@@ -24,7 +24,8 @@ struct meta_range_lease {
     struct byte_set bytes;
 };
 
-/* Get the next row of that query. Errors: -ENOENT there is none */
+/* Get the next row of that query. Errors: -ENOENT there is none; -EBADMSG its
+ * byte set is invalid */
 MUST_CHECK int meta_range_lease_next(sqlite3_stmt *rows,
                                      struct meta_range_lease *ret_lease);
 

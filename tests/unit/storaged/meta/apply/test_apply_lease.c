@@ -7,6 +7,7 @@
 #include <check.h>
 
 #include "storaged/meta/check/meta_check.h"
+#include "storaged/meta/db/meta_range_lease.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
@@ -438,6 +439,34 @@ START_TEST(ops_wait_for_the_one_that_they_follow)
 }
 END_TEST
 
+/* The columns are those of META_RANGE_LEASES_OF_OTHERS. */
+static const struct {
+    const char *row;
+    int rc;
+} range_rows[] = {
+    { "SELECT 1, 5, 6, 0, 0", 0 },
+    { "SELECT 1, 5, 5, 0, 0", -EBADMSG },
+    { "SELECT 1, 0, -1, 0, 0", -EBADMSG },
+    { "SELECT 1, 0, 100, 10, 10", -EBADMSG },
+};
+
+START_TEST(a_damaged_range_lease_is_an_error)
+{
+    sqlite3_stmt *rows;
+    uint64_t holder;
+    sqlite3 *db;
+
+    ck_assert_int_eq(sqlite3_open(":memory:", &db), SQLITE_OK);
+    ck_assert_int_eq(
+        sqlite3_prepare_v2(db, range_rows[_i].row, -1, &rows, NULL), SQLITE_OK);
+    ck_assert_int_eq(meta_range_lease_find(rows, BYTE_SET_ALL, &holder),
+                     range_rows[_i].rc);
+    ck_assert_uint_eq(holder, range_rows[_i].rc == 0 ? 1 : 0);
+    (void)sqlite3_finalize(rows);
+    (void)sqlite3_close(db);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("apply_lease");
@@ -455,6 +484,8 @@ int main(void)
     tcase_add_loop_test(tcase, leases_end_with_the_session, 0, 2);
     tcase_add_test(tcase, leases_outlive_the_process);
     tcase_add_test(tcase, ops_wait_for_the_one_that_they_follow);
+    tcase_add_loop_test(tcase, a_damaged_range_lease_is_an_error, 0,
+                        sizeof range_rows / sizeof *range_rows);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
