@@ -1,4 +1,5 @@
 /* A cursor is a FeedCursor and its CRC-32C, in hexadecimal. */
+#include <assert.h>
 #include <endian.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -33,6 +34,8 @@ char *feed_cursor(const struct feed *feed)
         pointers[i] = &positions[i];
         cursor.n_position = positions[i].epoch != 0 ? i + 1 : cursor.n_position;
     }
+    assert(gabion__feed_cursor__get_packed_size(&cursor) + sizeof sum <=
+           sizeof bytes);
     size = gabion__feed_cursor__pack(&cursor, bytes);
     sum = sum_of(bytes, size);
     memcpy(&bytes[size], &sum, sizeof sum);
@@ -90,11 +93,12 @@ bool feed_is_before(const struct feed *feed,
 {
     const struct feed_item *item = feed_shard_head(&feed->shards[event->shard]);
     Gabion__FeedCursor *other = decode(cursor);
-    bool is_before = item != NULL && other != NULL &&
-                     event->shard < other->n_position &&
-                     other->position[event->shard]->epoch == item->epoch &&
-                     other->position[event->shard]->offset >= event->position;
+    bool is_before;
 
+    assert(item != NULL && event->kind != FEED_GAP);
+    is_before = other != NULL && event->shard < other->n_position &&
+                other->position[event->shard]->epoch == item->epoch &&
+                other->position[event->shard]->offset >= event->position;
     gabion__feed_cursor__free_unpacked(other, NULL);
     return is_before;
 }

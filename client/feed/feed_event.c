@@ -1,4 +1,5 @@
 /* Turns the records of an op into events. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,6 +8,12 @@
 
 static int visit(struct feed_visitor *visitor, const struct feed_event *event)
 {
+    assert(visitor->rc == 0);
+    assert((event->at.path == NULL) == (event->kind == FEED_GAP));
+    assert((event->from.path != NULL) == (event->kind == FEED_MOVE));
+    assert(!event->is_complete || event->kind == FEED_CREATE);
+    assert(!event->is_moved || event->kind == FEED_CREATE ||
+           event->kind == FEED_DELETE);
     if (event->kind != FEED_GAP || !visitor->has_gap) {
         visitor->rc = visitor->visit(visitor->context, event);
     }
@@ -53,6 +60,7 @@ static struct feed_event event_of_entry(const struct feed *feed,
     const Gabion__FeedRecord *record = source.record;
     struct feed_event event = event_of(feed, source, path);
 
+    assert(record->kind == GABION__RECORD_KIND__RECORD_ENTRY);
     event.is_moved = (record->flags & RECORD_IS_RENAMED) != 0;
     if (record->ino == 0) {
         event.kind = FEED_DELETE;
@@ -77,6 +85,7 @@ static int visit_entries(const struct feed *feed,
     struct feed_event event;
     int rc = 0;
 
+    assert(n < 2 || entries[0].record->ino == 0 || entries[1].record->ino != 0);
     if (n == 2 && paths[0] != NULL && paths[1] != NULL &&
         entries[0].record->ino == 0) {
         event = event_of_entry(feed, entries[1], paths[1]);

@@ -1,5 +1,13 @@
-/* Chooses the next op among the queues of the shards. */
+/* Chooses the next op among the queues of the shards.
+ *
+ * Each queue is in its shard's order, so only the heads are candidates. The
+ * earliest one wins, unless it must wait: for the former shard of its slots,
+ * for a shard that may have an earlier record, or for the other records of its
+ * transaction, which share its *tie*. The records of an op leave their queues
+ * together, and only after the visitor has accepted all their events. */
+#include <assert.h>
 #include <errno.h>
+#include <sys/param.h>
 
 #include "client/feed/feed_impl.h"
 
@@ -212,6 +220,7 @@ static void remember_tie(struct feed *feed, uint64_t tie)
         hash_table_remove(&feed->ties, link);
     }
     hash_table_insert(&feed->ties, link, tie);
+    assert(feed->ties.n_entries == MIN(feed->n_ties, FEED_TIES_KEPT));
 }
 
 /* One scan covers all gaps that were known before it. */
@@ -240,8 +249,10 @@ int feed_merge_next(struct feed *feed, struct feed_visitor *visitor)
     }
     number = follow_ties(feed, number);
     head = feed_shard_head(&feed->shards[number]);
+    assert(head != NULL && !awaits_source(feed, head));
     tie = tie_of(head);
     n = list_op(feed, number, sources);
+    assert((n == 0) == (head->record == NULL));
     if (awaits_shards(feed, head) ||
         (is_shared(tie) && hash_table_find(&feed->ties, tie) == NULL &&
          !(has_all_entries(sources, n) && has_all_links(feed, sources, n)) &&
@@ -261,7 +272,10 @@ int feed_merge_next(struct feed *feed, struct feed_visitor *visitor)
     }
     feed_paths_pass(feed, sources, n);
     for (size_t i = 0; i < n; i++) {
-        feed_shard_pop(&feed->shards[sources[i].shard]);
+        struct feed_shard *shard = &feed->shards[sources[i].shard];
+
+        assert(shard->items[shard->first].record == sources[i].record);
+        feed_shard_pop(shard);
     }
     return 0;
 }

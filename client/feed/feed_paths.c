@@ -3,6 +3,7 @@
  * A cached name is the one that the inode loses next, or its present one. It is
  * dropped when the record of that loss is passed. For a file with hard links it
  * is the *implied* name, the only one that its records lack. */
+#include <assert.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
@@ -264,6 +265,7 @@ static char *join_path(const struct feed *feed,
         at -= name.len;
         memcpy(&path[at], name.data, name.len);
     }
+    assert(at == 0);
     return path;
 }
 
@@ -376,9 +378,13 @@ static int ask_shard(struct feed *feed,
         if (!questions[i].is_done && questions[i].shard == shard &&
             questions[i].start == needed->start &&
             questions[i].end == request.end) {
+            /* The shard refuses any other order. */
+            assert(request.n_name == 0 ||
+                   asked[request.n_name - 1]->ino < questions[i].name.ino);
             asked[request.n_name++] = &questions[i].name;
         }
     }
+    assert(request.n_name > 0);
     rc = call_shard(feed, &request, &reply);
     rc = rc != 0 ? rc : note_moves(feed, reply);
     for (size_t i = 0; rc == 0 && i < request.n_name; i++) {
@@ -470,6 +476,7 @@ static int answer(struct feed *feed, uint32_t shard, struct question question)
     while (needed->rank != 0) {
         needed++;
     }
+    assert(needed->name.ino == question.name.ino && !needed->is_done);
     while (rc == 0 && !needed->is_done) {
         rc = ask_shard(feed, needed, questions, n);
     }
@@ -504,6 +511,7 @@ static size_t exclude_links(struct feed *feed,
     const Gabion__FeedRecord *record = source.record;
     size_t size = 0;
 
+    assert(record->name.len > 0 || shard->items[shard->first].record == record);
     for (size_t i = shard->first + 1; record->name.len == 0 && i < shard->end;
          i++) {
         const Gabion__FeedRecord *link = shard->items[i].record;

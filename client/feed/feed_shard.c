@@ -1,4 +1,10 @@
-/* Keeps a poll open to each shard, and queues the records of the replies. */
+/* Keeps a poll open to each shard, and queues the records of the replies.
+ *
+ *     passed ─► the queued items ─► fetched ─► the poll in flight
+ *
+ * A cursor has the position `passed`, and a poll continues from `fetched`. The
+ * two are equal whenever the queue is empty, so the cursor also moves past
+ * records that the shard has withheld. A shard has one poll at a time. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -105,6 +111,15 @@ void feed_shards_close(struct feed *feed)
     clear_hosts(feed);
 }
 
+static void check_queue(const struct feed_shard *shard)
+{
+    assert(shard->first <= shard->end && shard->end <= shard->capacity);
+    assert(shard->first < shard->end ||
+           (shard->passed.epoch == shard->fetched.epoch &&
+            shard->passed.offset == shard->fetched.offset));
+    assert(!shard->is_new || (shard->is_behind && shard->end == 0));
+}
+
 static bool is_valid(const Gabion__FeedRecord *record)
 {
     if (record->kind == GABION__RECORD_KIND__RECORD_SLOTS) {
@@ -200,6 +215,8 @@ static void start_poll(struct feed *feed, uint32_t number)
                                          : WAIT_MS,
                           .keep_s = feed->config.keep_s);
 
+    assert(!shard->is_polling);
+    check_queue(shard);
     shard->poll = (struct meta_scatter_call){
         .call = { .shard = number, RPC_CALL(rpc_meta_read_feed, &request) }
     };
@@ -234,6 +251,7 @@ static int take_reply(struct feed *feed,
         reply->has_more ? shard->complete_ms : shard->answered_ms;
     shard->due_ms = reply->has_more ? 0 : shard->answered_ms + PERIOD_MS;
     feed->map_version = MAX(feed->map_version, reply->map_version);
+    check_queue(shard);
     return 0;
 }
 
@@ -244,6 +262,7 @@ static int end_poll(struct feed *feed, struct feed_shard *shard)
     int rc = reply != NULL ? take_reply(feed, shard, reply) : shard->poll.rc;
     int64_t pause_ms;
 
+    assert(shard->is_polling);
     shard->is_polling = false;
     gabion__read_feed_reply__free_unpacked(reply, NULL);
     if (rc == 0) {
@@ -265,10 +284,12 @@ static int end_poll(struct feed *feed, struct feed_shard *shard)
 /* Returns when this is to be called again. */
 static int64_t start_polls(struct feed *feed)
 {
+    const uint32_t n_shards = (uint32_t)meta_client_n_shards(feed->meta);
     const int64_t now_ms = clock_mono_ms();
     int64_t next_ms = now_ms + LOOK_MS;
 
-    feed->n_shards = (uint32_t)meta_client_n_shards(feed->meta);
+    assert(n_shards >= feed->n_shards); /* shards are only added */
+    feed->n_shards = n_shards;
     for (uint32_t i = 0; i < feed->n_shards; i++) {
         const struct feed_shard *shard = &feed->shards[i];
 

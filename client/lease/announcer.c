@@ -1,5 +1,6 @@
 #include "client/lease/announcer.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -71,6 +72,7 @@ static bool remove_closed_locked(struct announcer *announcer, uint64_t ino)
         }
     }
     announcer->n_closed = n;
+    assert(announcer->n_ready <= announcer->n_closed);
     return n < n_closed;
 }
 
@@ -121,6 +123,7 @@ static void report(struct announcer *announcer,
                    size_t n,
                    int rc)
 {
+    assert(n > 0 && n <= FEED_INODES_MAX);
     if (!file_error_is_transient(rc)) {
         rc = session_note_closes(announcer->session, inos, n);
     }
@@ -198,6 +201,7 @@ static size_t take_ready(struct announcer *announcer,
             closed[i - n] = closed[i];
         }
     }
+    assert(n <= announcer->n_ready && (n == 0) == (announcer->n_ready == 0));
     announcer->n_closed -= n;
     announcer->n_ready -= n;
     announcer->sending = n > 0 ? ret_inos : NULL;

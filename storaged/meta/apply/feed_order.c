@@ -60,6 +60,7 @@ static void move_back(Gabion__FeedRow *row, size_t from, size_t to)
 {
     Gabion__FeedRecord *record = row->record[from];
 
+    assert(to <= from && from < row->n_record);
     for (size_t i = from; i > to; i--) {
         row->record[i] = row->record[i - 1];
     }
@@ -107,6 +108,7 @@ static int undo_op(Gabion__FeedRow *row, size_t first, size_t start, size_t end)
     bool has_link = false;
     int rc = 0;
 
+    assert(start < end && end <= first);
     for (size_t i = start; rc == 0 && i < end; i++) {
         Gabion__FeedRecord *other = row->record[i];
 
@@ -136,6 +138,7 @@ int feed_order_commit(Gabion__FeedRow *row, size_t first)
         end = start;
     }
     for (size_t i = first; i < row->n_record; i++) {
+        assert(row->record[i]->kind == GABION__RECORD_KIND__RECORD_INODE);
         move_back(row, i, end++);
     }
     return rc;

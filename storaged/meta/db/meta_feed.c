@@ -177,6 +177,7 @@ int meta_feed_flush(struct meta_db *db, size_t n_min)
     if (db->feed.row == NULL || db->feed.row->n_record < n_min) {
         return 0;
     }
+    assert(db->feed.is_on);
     size = gabion__feed_row__get_packed_size(db->feed.row);
     assert(size > db->feed.row->n_record); /* each has an offset of its own */
     state->end += size;

@@ -2,6 +2,7 @@
  * each has lost since, or else its present one. Of a file with hard links, only
  * the implied name is meant. The question lists its other names at that
  * position, and the feed shows those that it has gained since. */
+#include <assert.h>
 #include <endian.h>
 #include <sys/param.h>
 
@@ -67,6 +68,7 @@ static Gabion__FeedName *find_open(const struct search *search, uint64_t ino)
     Gabion__FeedName *name =
         found != NULL ? search->reply->name[found - search->inos] : NULL;
 
+    assert(name == NULL || name->ino == ino);
     return name != NULL && is_open(name) ? name : NULL;
 }
 
@@ -74,6 +76,7 @@ static void set_parent(const struct search *search,
                        Gabion__FeedName *name,
                        uint64_t parent)
 {
+    assert(is_open(name));
     name->is_top = !feed_scope_has(search->scope, parent);
     name->parent = name->is_top ? 0 : parent;
 }
@@ -85,6 +88,7 @@ static struct others *others_of(const struct search *search, uint64_t ino)
     const uint64_t *found =
         SEARCH(search->inos, search->reply->n_name, by_u64, ino);
 
+    assert(found != NULL);
     return &search->others[found - search->inos];
 }
 
@@ -282,6 +286,7 @@ static int give_up(const struct search *search,
         &others_of(search, name->ino)->first_gained;
     int rc;
 
+    assert(is_open(name));
     if (gained->len > 0) { /* the position precedes the file's arrival */
         return wire_copy(&name->name, gained->data, gained->len);
     }
@@ -321,6 +326,7 @@ static int take_entry(const struct search *search,
         "SELECT 1 FROM link WHERE ino = ? AND parent = ? AND name = ?",
         SQL_VALUES(name->ino, name->parent), &link);
 
+    assert(is_open(name) && name->parent != 0);
     if (rc != 0) {
         return rc;
     }
@@ -345,6 +351,7 @@ static int search_directory(struct search *search, size_t first)
     for (size_t i = first; i < reply->n_name; i++) {
         n_open += is_sibling(reply->name[i], &model);
     }
+    assert(n_open > 0);
     SQL_FOR_ROWS_WHILE (rows, &rc,
                         n_open > 0 && search->n_scanned < SCANNED_MAX) {
         Gabion__FeedName *name = find_open(search, meta_sql_u64(rows, 1));
@@ -421,6 +428,7 @@ static int pack_value(Gabion__FeedName *name,
 {
     int rc = ARRAY_GROW(&name->other, name->n_other);
 
+    assert(payload >> KIND_SHIFT == 0);
     if (rc == 0) {
         name->other[name->n_other++] = (uint64_t)kind << KIND_SHIFT | payload;
     }
@@ -517,6 +525,7 @@ int feed_read_names(struct meta_reader *reader,
     struct search search = { .reader = reader, .scope = scope, .reply = reply };
     int rc = 0;
 
+    assert(reply->n_name == 0);
     search.others = calloc(MIN(request->n_name, FEED_INODES_MAX) + 1,
                            sizeof *search.others);
     if (search.others == NULL) {
@@ -529,6 +538,9 @@ int feed_read_names(struct meta_reader *reader,
         rc = meta_reader_run(reader, fill_names, NULL, request, &search);
     }
     for (size_t i = 0; i < reply->n_name; i++) {
+        const Gabion__FeedName *name = reply->name[i];
+
+        assert((name->name.len > 0) + name->is_top + name->is_unknown <= 1);
         if (rc == 0 && request->end != 0) {
             rc = pack_others(&search.others[i], reply->name[i]);
         }

@@ -1,4 +1,6 @@
 /* Reads the records after a position. */
+#include <assert.h>
+
 #include "cluster/map/cluster_reuse.h"
 #include "proto/wire.h"
 #include "storaged/meta/feed/feed_read.h"
@@ -147,6 +149,7 @@ int feed_read_page(struct meta_reader *reader,
 {
     struct page page = { .scope = scope, .reply = reply };
 
+    assert(reply->next == NULL && reply->n_record == 0);
     reply->next = wire_new(&gabion__feed_position__descriptor);
     return reply->next != NULL
                ? meta_reader_run(reader, fill_page, NULL, from, &page)

@@ -2,6 +2,7 @@
  * leadership. One that has been deposed merely has no news. */
 #include "storaged/meta/feed/feed_service.h"
 
+#include <assert.h>
 #include <sys/param.h>
 #include <sys/random.h>
 
@@ -139,6 +140,7 @@ static void take_polls(struct feed_service *service)
 {
     struct shard_job_request taken;
 
+    assert(service->has_polls == (service->n_polls > 0));
     while (shard_job_take(&service->job, 1, &taken) > 0) {
         const Gabion__ReadFeedRequest *request = message_of(taken.rpc);
         struct poll poll = { taken.rpc, GABION__FEED_POSITION__INIT, 0 };
@@ -169,6 +171,7 @@ static bool serve_poll(const struct feed_service *service,
     Gabion__ReadFeedReply *reply;
     int rc;
 
+    assert(is_due || request->from != NULL);
     if (!is_due && poll->from.epoch == service->state.epoch &&
         poll->from.offset == service->state.end) {
         return false;
@@ -331,7 +334,10 @@ static int init_job(void *state)
 
 static void close_job(void *state)
 {
-    free(((struct feed_service *)state)->polls);
+    struct feed_service *service = state;
+
+    assert(service->n_polls == 0);
+    free(service->polls);
 }
 
 const struct shard_job_type feed_service_job = {
