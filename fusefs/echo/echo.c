@@ -279,7 +279,8 @@ static void submit(struct echo *echo, const struct echo_change *change)
     if (echo_backlog_add(&echo->backlog, change) != 0) {
         note_result(echo, change->from.parent, -ENOMEM);
         note_result(echo, change->at.parent, -ENOMEM);
-    } else if (echo->backlog.n > ECHO_BACKLOG_MAX) {
+    } else if (echo->backlog.n > ECHO_BACKLOG_MAX &&
+               echo_tree_is_attached(&echo->changes.tree)) {
         (void)raise_waiting(echo, echo_backlog_first(&echo->backlog));
     }
 }
