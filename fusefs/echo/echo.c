@@ -1,5 +1,6 @@
 #include "fusefs/echo/echo.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
@@ -453,6 +454,7 @@ static void take_cursor(struct echo *echo, const struct feed *feed)
 {
     char *cursor = feed_cursor(feed);
 
+    assert(echo->pending.events == 0); /* the cursor is past that change */
     if (cursor != NULL) {
         free(echo->cursor);
         echo->cursor = cursor;

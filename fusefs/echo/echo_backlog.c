@@ -185,7 +185,7 @@ void echo_backlog_remove(struct echo_backlog *backlog,
     struct echo_waiting **at = find_head(backlog, change);
     struct echo_waiting *head = *at;
 
-    assert(head != NULL);
+    assert(head != NULL && head->n_predecessors == 0);
     *at = head->next;
     for (size_t i = N_MARKS; i-- > 0;) {
         struct echo_waiting *successor = head->marks[i].successor;
@@ -197,6 +197,7 @@ void echo_backlog_remove(struct echo_backlog *backlog,
     }
     free(head);
     if (--backlog->n == 0) {
+        assert(backlog->heads == NULL && backlog->inos.n_entries == 0);
         backlog->deadline_ms = 0;
     }
 }

@@ -1,5 +1,6 @@
 #include "fusefs/echo/echo_change.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
@@ -522,6 +523,7 @@ static int make_edit(struct echo_tree *tree,
     struct site to = edit->to;
     int rc = 0;
 
+    assert(!edit->moves_entry || (edit->has_from && edit->has_to));
     if (is_directory && edit->has_to) {
         echo_reply_expect_lister(change->ino);
     }

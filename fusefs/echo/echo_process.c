@@ -1,5 +1,6 @@
 #include "fusefs/echo/echo_process.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
@@ -101,6 +102,7 @@ int echo_process_call(struct echo_process *process,
 {
     int rc;
 
+    assert(call->slots[0] >= 0 && call->slots[1] >= 0);
     if (!process->is_usable) {
         return -EPIPE;
     }

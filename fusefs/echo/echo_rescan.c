@@ -2,6 +2,7 @@
  * reports the entries of known directories. */
 #include "fusefs/echo/echo_rescan.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,6 +37,7 @@ void echo_rescan_add(struct echo_rescan *rescan, uint64_t directory)
     struct echo_scope *wanted = &rescan->wanted;
 
     if (directory != 0 && !is_in_scope(wanted, directory)) {
+        assert(wanted->n < ECHO_RESCAN_MAX);
         wanted->directories[wanted->n++] = directory;
         wanted->is_all = wanted->n == ECHO_RESCAN_MAX;
     }
