@@ -1,5 +1,6 @@
 #include "gateway/events/courier.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <sys/param.h>
 
@@ -136,6 +137,7 @@ static int64_t run_sender(void *context)
     int64_t now_ms = clock_mono_ms();
     int rc;
 
+    assert((courier->retry_ms == 0) == (courier->failing_ms == 0));
     if (now_ms < courier->retry_ms) {
         return courier->retry_ms - now_ms;
     }

@@ -1,5 +1,6 @@
 #include "gateway/events/delivery.h"
 
+#include <assert.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -218,6 +219,7 @@ static int try_save(const struct delivery *delivery, char *cursor)
         rc = flush_queue(delivery->courier);
     }
     if (rc == 0) {
+        assert(queue_is_stored(&delivery->courier->queue));
         progress.stored->cursor = cursor;
         progress.stored->turn = delivery->turn;
         progress.stored->sequencer = delivery->sequencer;
@@ -235,6 +237,7 @@ int delivery_save(struct delivery *delivery)
     char *cursor;
     int rc;
 
+    assert(delivery->change == NULL); /* its events may be incomplete */
     delivery->is_saved = false;
     if (delivery->open.size > DELIVERY_SAVED_OPEN_MAX) {
         return 0;
@@ -312,6 +315,7 @@ const struct bucket *delivery_find_bucket(const struct delivery *delivery,
     const struct subscriber *found =
         subscribers_find(&delivery->subscribers, path);
 
+    assert(delivery->change == NULL || delivery->change->kind != FEED_GAP);
     if (delivery->change != NULL) {
         found = former_rules_choose(&delivery->former, delivery->feed,
                                     delivery->change, path, found);

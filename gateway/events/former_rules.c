@@ -2,6 +2,7 @@
  * and is 0 for a spare copy. */
 #include "gateway/events/former_rules.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -231,6 +232,7 @@ static int end_spare(struct former_rules *set, struct copy *copy)
     uint64_t ino = 0;
     int rc = find_bucket(set->store, bucket->name, &ino);
 
+    assert(copy->end->cursor[0] == '\0');
     if (rc == 0 && ino == bucket->info.ino) {
         rc = former_rules_keep(set->store, set->webhook->name, bucket->name);
     } else if (rc == 0 || rc == -ENOENT) {
@@ -344,6 +346,7 @@ void former_rules_end(struct former_rules *set, const char *name, uint64_t ino)
 
 static bool has_ended(const struct copy *copy, const struct feed *feed)
 {
+    assert(copy->end->cursor[0] != '\0'); /* see end_spare() */
     return copy->is_void || feed_has_passed(feed, copy->end->cursor);
 }
 

@@ -1,5 +1,6 @@
 #include "gateway/events/message.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
@@ -166,6 +167,8 @@ const char *message_pack(struct arena *arena,
     struct text text = { .arena = arena };
 
     if (event != NULL) {
+        /* Otherwise the message would be damaged when it is unpacked. */
+        assert(event->type <= GABION__S3__EVENT_TYPE__DELETE_MARKER);
         fields[FIELD_TYPE] = to_hex(arena, event->type);
         fields[FIELD_SIZE] = to_hex(arena, event->size);
         fields[FIELD_FILE] = to_hex(arena, event->file);

@@ -1,5 +1,6 @@
 #include "gateway/events/notifier.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -35,6 +36,7 @@ static int on_event(void *context, const struct feed_event *change)
     struct delivery *delivery = context;
     int rc = delivery_check(delivery);
 
+    assert(delivery->change == NULL);
     if (rc == 0) {
         rc = delivery_save_if_due(delivery);
     }
@@ -81,6 +83,7 @@ static int advance_complete(struct delivery *delivery)
     int64_t now_ns = clock_real_ns();
     int rc;
 
+    assert(delivery->change == NULL); /* a scan uses the present rules */
     if (!feed_is_started(delivery->feed) ||
         feed_n_unreachable(delivery->feed) > 0) {
         return 0;

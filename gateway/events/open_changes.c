@@ -72,9 +72,13 @@ struct open_change *open_changes_find(const struct open_changes *set,
 void open_changes_remove(struct open_changes *set, struct open_change *change)
 {
     if (change != NULL) {
-        set->size -= gabion__s3__open_change__get_packed_size(change->stored);
+        size_t size = gabion__s3__open_change__get_packed_size(change->stored);
+
+        assert(size <= set->size);
+        set->size -= size;
         hash_table_remove(&set->table, &change->link);
         TAILQ_REMOVE(&set->by_age, change, by_age);
+        assert(TAILQ_EMPTY(&set->by_age) == (set->table.n_entries == 0));
         gabion__s3__open_change__free_unpacked(change->stored, NULL);
         free(change);
     }
@@ -92,4 +96,5 @@ void open_changes_list(const struct open_changes *set,
     TAILQ_FOREACH (change, &set->by_age, by_age) {
         progress->open[progress->n_open++] = change->stored;
     }
+    assert(progress->n_open == set->table.n_entries);
 }

@@ -10,6 +10,7 @@
  * is removed. */
 #include "gateway/events/queue.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -196,6 +197,11 @@ bool queue_is_full(const struct queue *queue)
     return queue->tail_size >= TAIL_SIZE_MAX;
 }
 
+bool queue_is_stored(const struct queue *queue)
+{
+    return queue->tail_size == 0;
+}
+
 static bool is_empty_locked(const struct queue *queue)
 {
     return queue->first == queue->end && queue->offset == queue->tail_size;
@@ -241,6 +247,7 @@ static int store_tail(const struct queue *queue)
     int rc = progress_make_directory(
         queue->store, directory_path(queue, &arena), &properties, &name.parent);
 
+    assert(queue->tail_size > 0);
     if (rc == 0) {
         rc = fs_draft_new(queue->store->client, name.parent, &draft);
     }
@@ -346,6 +353,7 @@ static int leave_file(struct queue *queue, uint64_t end)
                                    number_after(queue->first, info->size) };
     int rc = 0;
 
+    assert(queue->first != end);
     if (queue->file.is_damaged) {
         next.number = end;
         rc = find_file(queue, queue->first + 1, &next);
@@ -399,6 +407,8 @@ static int peek_tail_locked(struct queue *queue,
                             struct arena *arena,
                             struct message *ret_message)
 {
+    assert(queue->first == queue->end && queue->offset <= queue->tail_size);
+    assert(queue->file.data == NULL);
     if (is_empty_locked(queue)) {
         (void)pthread_cond_signal(&queue->emptied);
         return -ENODATA;
@@ -441,6 +451,7 @@ void queue_pop(struct queue *queue)
     assert(queue->peeked_size > 0);
     (void)pthread_mutex_lock(&queue->lock);
     queue->offset += queue->peeked_size;
+    assert(queue->first != queue->end || queue->offset <= queue->tail_size);
     (void)pthread_mutex_unlock(&queue->lock);
     queue->peeked_size = 0;
 }

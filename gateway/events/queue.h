@@ -54,6 +54,9 @@ MUST_CHECK int queue_add(struct queue *queue, const struct message *message);
 bool queue_is_full(const struct queue *queue);
 bool queue_is_empty(struct queue *queue);
 
+/* Whether no message is only in memory. */
+bool queue_is_stored(const struct queue *queue);
+
 /* Ensure that each message is either accepted or in a file. After an error,
  * the sender still gets the tail.
  * Errors: FS_CONDITION_FAILED the queue has an unknown file, so close it;

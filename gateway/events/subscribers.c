@@ -1,5 +1,6 @@
 #include "gateway/events/subscribers.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -33,6 +34,7 @@ struct subscriber *subscribers_find(const struct subscribers *set,
 
         if (strncmp(found->bucket.name, path, length) == 0 &&
             found->bucket.name[length] == '\0') {
+            assert(found->start != NULL);
             return found;
         }
     }

@@ -1,5 +1,6 @@
 #include "gateway/events/translate.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "common/clock.h"
@@ -220,6 +221,8 @@ static int on_history_entry(struct step *step, const char *entry_path)
     const char *path;
     int rc = 0;
 
+    assert(step->change->kind == FEED_CREATE ||
+           step->change->kind == FEED_DELETE);
     if (!history_name_parse_path(entry_path, strlen(entry_path), key,
                                  &position)) {
         return 0;
@@ -318,6 +321,7 @@ static int send_intent(struct step *step,
     bool exists = false;
     int rc = 0;
 
+    assert(open->kind == OPEN_INTENT);
     if (bucket == NULL || open->cause == NULL) {
         return 0;
     }
@@ -408,6 +412,7 @@ static int on_complete(struct step *step)
     const struct bucket *bucket = delivery_find_key(step->delivery, path);
     int rc;
 
+    assert(S_ISREG(change->type) && change->kind != FEED_DELETE);
     if (bucket == NULL || is_uncovered(step)) {
         return 0;
     }
@@ -533,6 +538,7 @@ static int rename_rules(struct step *step,
     struct bucket renamed;
     int rc;
 
+    assert(is_bucket(old_path) && is_bucket(path));
     if (old == NULL || old->info.ino != step->change->ino ||
         (known != NULL && known->info.ino == old->info.ino)) {
         return 0;
@@ -553,6 +559,7 @@ static int on_moved_directory(struct step *step,
     Gabion__S3__OpenChange open;
     int rc = old_path != NULL ? send_former_keys(step, old_path) : 0;
 
+    assert(S_ISDIR(step->change->type) && (old_path != NULL || path != NULL));
     if (rc == 0 && is_bucket(old_path) && is_bucket(path)) {
         rc = rename_rules(step, old_path, path);
     }
@@ -648,8 +655,10 @@ int translate_change(struct delivery *delivery)
     struct step step = { .delivery = delivery,
                          .store = delivery->courier->store,
                          .change = delivery->change };
-    int rc = on_change(&step);
+    int rc;
 
+    assert(delivery->change->kind != FEED_GAP);
+    rc = on_change(&step);
     arena_close(&step.arena);
     return rc;
 }
