@@ -41,10 +41,22 @@ static void store(struct ledger *ledger, ledger_word *word, uint64_t value)
 
 /* -------------------------------------------------------------------- slots */
 
+static const struct state_machine machine = {
+    "ledger_slot",
+    {
+        [0] = { "new", STATE_BIT(SLOT_FREE) },
+        [SLOT_FREE] = { "free", STATE_BIT(SLOT_BUFFER) | STATE_BIT(SLOT_LIVE) },
+        [SLOT_BUFFER] = { "buffer",
+                          STATE_BIT(SLOT_FREE) | STATE_BIT(SLOT_LIVE) },
+        [SLOT_LIVE] = { "live", STATE_BIT(SLOT_FREE) },
+    },
+};
+
 static void set_state(struct ledger *ledger,
-                      const struct slot_entry *entry,
+                      struct slot_entry *entry,
                       enum slot_state state)
 {
+    state_move(&machine, &entry->state, state);
     store(ledger, &entry->slot->state, entry->size_class << 8 | state);
 }
 
@@ -114,6 +126,8 @@ static void trim_slot_locked(struct ledger *ledger, unsigned size_class)
     size_t skipped = -(uintptr_t)entry->buffer.bytes % page_size;
     size_t n_pages = (entry->buffer.capacity - skipped) / page_size;
 
+    assert(entry->state == SLOT_FREE);
+    assert(ledger->spare_size >= spare_size_of(size_class));
     (void)madvise(entry->buffer.bytes + skipped, n_pages * page_size,
                   MADV_REMOVE);
     entry->n_mapped = 0;
@@ -147,6 +161,7 @@ static struct slot_entry *take_slot(struct ledger *ledger, size_t size)
 
     assert(ledger->damage == NULL);
     if (entry != NULL) {
+        assert(ledger->spare_size >= spare_size);
         SLIST_REMOVE_HEAD(&ledger->free[size_class], next);
         ledger->spare_size -= spare_size;
         return entry;
@@ -241,6 +256,7 @@ static void erase_locked(struct ledger *ledger, const struct slot_label *label)
 
 void ledger_index_locked(struct ledger *ledger, struct slot_entry *entry)
 {
+    assert(entry->state == SLOT_LIVE);
     erase_locked(ledger, &entry->label);
     hash_table_insert(&ledger->live[index_of(&entry->label)], &entry->link,
                       hash_of(&entry->label));
@@ -266,6 +282,7 @@ static struct slot_entry *fill_slot(struct ledger *ledger,
                       : record->size;
     struct slot_entry *entry = take_slot(ledger, size);
 
+    assert(entry->state == SLOT_FREE && size <= entry->buffer.capacity);
     entry->label = label_of(record->key, size);
     map_pages(entry, size);
     if (record->message != NULL) {
@@ -354,7 +371,7 @@ void ledger_seal_buffer(struct ledger *ledger,
     struct slot_entry *entry = (struct slot_entry *)buffer;
     uint32_t checksum = checksum_crc32c(buffer->bytes, size);
 
-    assert(size <= buffer->capacity);
+    assert(entry->state == SLOT_BUFFER && size <= buffer->capacity);
     entry->label = label_of(key, size);
     LOCK_GUARD(&ledger->lock);
     store(ledger, &ledger->header->version, ++ledger->version);
@@ -364,8 +381,11 @@ void ledger_seal_buffer(struct ledger *ledger,
 
 void ledger_free_buffer(struct ledger *ledger, struct ledger_buffer *buffer)
 {
+    struct slot_entry *entry = (struct slot_entry *)buffer;
+
+    assert(entry->state == SLOT_BUFFER);
     LOCK_GUARD(&ledger->lock);
-    ledger_free_locked(ledger, (struct slot_entry *)buffer);
+    ledger_free_locked(ledger, entry);
 }
 
 /* --------------------------------------------------------------------- life */

@@ -22,6 +22,7 @@
 
 #include "common/checksum.h"
 #include "common/hash_table.h"
+#include "common/state_machine.h"
 
 #include "client/ledger/ledger.h"
 
@@ -76,6 +77,7 @@ struct slot_entry {
     struct slot_label label;     /* if it is live */
     struct hash_link link;       /* if it is live */
     SLIST_ENTRY(slot_entry) next;
+    state_id state; /* enum slot_state; 0: it has none yet */
     unsigned size_class;
     size_t n_mapped; /* bytes whose pages this process has written to */
 } REBUILT;

@@ -37,6 +37,7 @@ static void add_live(struct ledger *ledger,
 {
     const struct slot_entry *other;
 
+    entry->state = SLOT_LIVE;
     entry->label = entry->slot->label;
     other = ledger_find_locked(ledger, &entry->label);
     if (!is_intact(entry)) {
@@ -70,6 +71,7 @@ static size_t add_slot(struct ledger *ledger,
     if ((value & UINT8_MAX) == SLOT_FREE) {
         ledger_free_locked(ledger, entry);
     } else if ((value & UINT8_MAX) == SLOT_BUFFER) {
+        entry->state = SLOT_BUFFER;
         SLIST_INSERT_HEAD(&ledger->inherited, entry, next);
     } else {
         add_live(ledger, entry, unfinished);

@@ -1,5 +1,6 @@
 #include "client/meta/unsaved.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "common/memory/arena.h"
@@ -52,6 +53,7 @@ static void add_loss(struct unsaved *set, uint64_t ino, bool is_inherited)
     *entry = (struct entry){ .ino = ino, .is_inherited = is_inherited };
     hash_table_insert(&set->entries, &entry->link, hash_u64(ino));
     set->n_lost++;
+    assert(set->n_lost == set->entries.n_entries);
 }
 
 void unsaved_note_loss(struct unsaved *set, uint64_t ino)
@@ -86,6 +88,7 @@ bool unsaved_take_loss(struct unsaved *set, uint64_t ino)
         ledger_erase(set->ledger, LEDGER_KEY(LEDGER_LOSSES, ino, 0));
         hash_table_remove(&set->entries, &entry->link);
         set->n_lost--;
+        assert(set->n_lost == set->entries.n_entries);
         free(entry);
     }
     return is_inherited;
