@@ -134,6 +134,7 @@ static struct entry *get_locked(struct lease_table *table,
 
     assert(shard < SHARDS_MAX);
     if (entry != NULL) {
+        assert(table->n_entries[entry->shard] > 0);
         table->n_entries[entry->shard]--; /* the inode may have moved */
     } else {
         entry = calloc(1, sizeof *entry);
@@ -180,6 +181,7 @@ static void move_locked(struct lease_table *table,
         ledger_erase(table->ledger,
                      LEDGER_KEY(LEDGER_LEASES, entry->lease.ino, 0));
         hash_table_remove(&table->entries, &entry->link);
+        assert(table->n_entries[entry->shard] > 0);
         table->n_entries[entry->shard]--;
         free(entry->ranges);
         free(entry);
@@ -297,6 +299,7 @@ bool lease_table_settle(struct lease_table *table,
 
     LOCK_GUARD(&table->lock);
     assert(state_is_in(entry->state, BUSY)); /* L5 */
+    assert(table->n_entries[entry->shard] > 0 && shard < SHARDS_MAX);
     table->n_entries[entry->shard]--;
     entry->shard = shard;
     table->n_entries[shard]++;
@@ -495,6 +498,7 @@ static void collect_unused_locked(struct lease_table *table,
          i++) {
         struct entry *entry = next;
 
+        assert(entry->state == HELD && entry->list == list);
         next = TAILQ_NEXT(entry, in_list);
         if (entry->shard == batch->shard &&
             (entry->is_new || entry->used_ms <= until_ms) &&

@@ -187,6 +187,7 @@ static int request_range(struct leases *leases,
     const Gabion__Attr *attr;
     int rc;
 
+    assert(lease->ino == wish->ino);
     body.ino = wish->ino;
     body.bytes = &wanted;
     op.slots_version = meta_client_slots_version(leases->config.meta) + 1;
@@ -314,6 +315,7 @@ int lease_take_range(struct leases *leases,
                                          clock_mono_ms() + LEASE_SETTLE_MS)
                 : NULL;
 
+    assert(wish->kind == LEASE_RANGES && byte_set_is_valid(wish->bytes));
     if (lease == NULL) {
         return rc == 0 || rc == -EBUSY ? -EAGAIN : rc;
     }

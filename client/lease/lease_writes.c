@@ -6,6 +6,8 @@
  * another mount's lease could block that commit, and the commit would block the
  * return of this mount's leases, so two mounts could wait for each other. */
 
+#include <assert.h>
+
 #include "common/feature.h"
 
 #include "client/lease/leases_internal.h"
@@ -74,6 +76,7 @@ int leases_begin_write(struct leases *leases, struct leased_write *write)
     int64_t deadline_ms;
     int rc = 0;
 
+    assert(byte_set_is_valid(write->bytes));
     write->cover = WRITE_UNLEASED;
     if (leases == NULL || !leases_cover_writes(leases, ino)) {
         return 0;
@@ -86,6 +89,7 @@ int leases_begin_write(struct leases *leases, struct leased_write *write)
             break; /* the lease may expire at any moment */
         }
     }
+    assert(rc == 0 || write->cover == WRITE_UNLEASED);
     write->is_refused = rc == -EBUSY;
     return file_error_is_transient(rc) ? rc : 0;
 }

@@ -24,6 +24,8 @@ struct byte_set write_pattern_add(struct write_pattern *pattern,
                                   uint64_t first,
                                   uint64_t end)
 {
+    struct byte_set wanted;
+
     assert(first < end && end <= BYTE_SET_END);
     if (first != pattern->block.end) {
         begin_block(pattern, first);
@@ -34,7 +36,9 @@ struct byte_set write_pattern_add(struct write_pattern *pattern,
     }
     pattern->span.first = MIN(pattern->span.first, first);
     pattern->span.end = MAX(pattern->span.end, end);
-    return pattern->is_regular && byte_set_has(pattern->block, first, end)
-               ? pattern->block
-               : pattern->span;
+    wanted = pattern->is_regular && byte_set_has(pattern->block, first, end)
+                 ? pattern->block
+                 : pattern->span;
+    assert(byte_set_is_valid(wanted) && byte_set_has(wanted, first, end));
+    return wanted;
 }

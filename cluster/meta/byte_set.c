@@ -43,6 +43,7 @@ static uint64_t next_byte(struct byte_set set, uint64_t offset)
     if (phase >= set.length) {
         next += set.stride - phase;
     }
+    assert(next >= set.end || byte_set_has(set, next, next + 1));
     return next < set.end ? next : BYTE_SET_END;
 }
 
