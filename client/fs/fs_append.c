@@ -13,6 +13,7 @@
  * Linux AIO) at once, and different threads serve them. An append is stored at
  * the end of the file, not at its offset, so each waits for the one before it.
  */
+#include <assert.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/queue.h>
@@ -140,6 +141,7 @@ static int release(struct client *client,
 {
     int rc;
 
+    assert(lock->holder.is_idle);
     lock->lock.type = FILE_LOCK_NONE;
     rc = file_locks_set_leased(client->locks, &lock->lock, &lock->holder, NULL);
     if (rc == -ERR_NEEDS_SHARD) {
@@ -193,6 +195,8 @@ static int write_under_lock(const struct fs_file *handle,
                                   .bytes = BYTE_SET_ALL };
     int rc = leases_begin_write(handle->client->leases, &write);
 
+    assert(lock->inode == handle->inode);
+    assert(lock->lock.type == FILE_LOCK_EXCLUSIVE && lock->holder.is_idle);
     if (rc != 0) {
         return rc;
     }
@@ -227,6 +231,7 @@ static void retain(struct fs_appends *appends,
 
 static void remove_locked(struct fs_appends *appends, struct append_lock *lock)
 {
+    assert(appends->n_retained > 0);
     LIST_REMOVE(lock, link);
     appends->n_retained--;
 }
@@ -271,6 +276,7 @@ static bool expire(struct fs_appends *appends, bool all)
         }
     }
     has_more = !LIST_EMPTY(&appends->retained);
+    assert(has_more == (appends->n_retained > 0) && !(all && has_more));
     appends->is_ticking = has_more;
     appends->is_releasing = !LIST_EMPTY(&expired);
     (void)pthread_mutex_unlock(&appends->mutex);
@@ -456,6 +462,7 @@ static int append(const struct fs_caller *caller,
         return rc != 0 ? rc : fs_commit_unleased(handle, &write);
     }
     rc = ensure_lock(caller, handle, &lock);
+    assert(rc != 0 || lock != NULL);
     if (lock == NULL) {
         return rc;
     }
@@ -479,6 +486,7 @@ int fs_append_data(const struct fs_caller *caller,
                                       .offset = io->offset };
     int rc;
 
+    assert(io->is_append);
     if (!handle->has_cache) { /* only a cache splits writes */
         return append(caller, handle, io, data);
     }
@@ -521,6 +529,8 @@ void fs_appends_stop(struct fs_appends *appends)
 void fs_appends_free(struct fs_appends *appends)
 {
     if (appends != NULL) {
+        assert(LIST_EMPTY(&appends->retained) &&
+               LIST_EMPTY(&appends->requests));
         (void)pthread_cond_destroy(&appends->request_ended);
         (void)pthread_mutex_destroy(&appends->mutex);
         free(appends);

@@ -1,6 +1,8 @@
 /* Coherence of a front end's cache: see fs_cache.h. Cached pages stay valid for
  * as long as the file keeps the data version from which they were read. */
 
+#include <assert.h>
+
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
 
@@ -94,6 +96,7 @@ struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
 {
     struct client *client = file->client;
 
+    assert(!file->has_cache);
     inode_stores_note_open(file->inode);
     file->has_cache = true;
     file->bypasses_cache = must_bypass(file, can_map_uncached);
@@ -119,6 +122,7 @@ void fs_cache_note_thread(struct fs_file *file, uint32_t thread)
 
 void fs_cache_bypass(struct fs_file *file)
 {
+    assert(file->has_cache);
     file->bypasses_cache = true;
 }
 

@@ -110,6 +110,7 @@ static void begin_effect(struct client *client,
                          const struct fs_effect *begun)
 {
     assert((effect->parent != 0) == (effect->name != NULL));
+    assert(effect->change.inode == NULL && effect->directory.inode == NULL);
     if (effect->ino != 0 && effect->ino != begun->ino) {
         (effect->is_victim ? inode_removal_begin : inode_change_begin)(
             client->inodes, effect->ino, &effect->change);
@@ -358,6 +359,7 @@ int fs_allocate_data(const struct fs_file *handle,
 {
     int rc = call_step_begin(handle->client->session, STEP_ALLOCATE);
 
+    assert(how >= ALLOCATE_EXTEND && how <= ALLOCATE_KEEP);
     return call_step_end(rc != 0 ? rc
                                  : allocate_data(handle, offset, length, how));
 }

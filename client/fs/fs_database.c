@@ -9,6 +9,8 @@
  * admitted process on this mount still held it. Otherwise the mount searches
  * for other holders after taking the lock, so of two mounts at least one finds
  * the other. */
+#include <assert.h>
+
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
 
@@ -102,6 +104,8 @@ int fs_database_admit(struct fs_file *handle, const Gabion__LockFile *lock)
                  ? 0
                  : check_alone(handle, *lock);
 
+    assert(!lock->whole && lock->type != FILE_LOCK_NONE &&
+           lock->first == lock->last);
     if (rc == 0) {
         file_locks_admit(locks, lock);
     } else {

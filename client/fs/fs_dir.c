@@ -12,6 +12,7 @@
  *
  * A namespace change is durable once its shard has it, so fs_fsyncdir() only
  * has to flush the changes that were made locally under leases. */
+#include <assert.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -279,6 +280,7 @@ static void begin_ahead(struct fs_dir *dir)
 {
     uint64_t ino = inode_number(dir->inode);
 
+    assert(dir->ahead == NULL && dir->next == 0);
     if (dir->page->n_entry == NAME_PAGE_MAX && !dir->page->end &&
         inode_is_untouched(dir->client->inodes, ino, dir->started) &&
         (dir->ahead = malloc(sizeof *dir->ahead)) != NULL) {
@@ -301,6 +303,7 @@ static int load_page(struct fs_dir *dir, uint64_t after)
     inode_stamp stamp = 0;
     int rc = 0;
 
+    assert(ahead == NULL || dir->page != NULL);
     if (ahead != NULL && ahead->after == after &&
         clock_mutex_lock(&ahead->lock, clock_mono_ms() + AHEAD_PATIENCE_MS)) {
         page = ahead->page;
@@ -337,6 +340,7 @@ static bool seek_in_page(struct fs_dir *dir, uint64_t after)
         return false;
     }
     page = dir->page;
+    assert(dir->next <= page->n_entry);
     if (dir->next > 0 && page->entry[dir->next - 1]->cookie > after) {
         dir->next = 0; /* seekdir(3) has gone back */
     }
@@ -364,6 +368,7 @@ static int next_entry(struct fs_dir *dir,
     if (seek_in_page(dir, after) && dir->next < page->n_entry &&
         (dir->end == 0 || page->entry[dir->next]->cookie < dir->end)) {
         *ret_entry = page->entry[dir->next];
+        assert((*ret_entry)->cookie > after); /* or the listing never ends */
     }
     return 0;
 }
@@ -448,6 +453,7 @@ static bool add_entry(struct listing *listing, const Gabion__DirEntry *entry)
                                 .is_listing = true };
     struct inode *inode;
 
+    assert(entry->name.len < sizeof name);
     memcpy(name, entry->name.data, entry->name.len);
     name[entry->name.len] = '\0';
     if (listing->with_attr && name_cache_find(client->names, &query) == 0 &&
@@ -541,6 +547,7 @@ static int check_end_locked(struct fs_dir *dir)
     Gabion__Attr attr;
     int rc = fs_attr_get(dir->client, dir->inode, &attr);
 
+    assert(dir->page == NULL); /* a rewind must fetch the names again */
     rc = rc != 0 ? rc : fs_dir_check_replaced(dir->client, attr);
     if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
         return is_kept ? -ESTALE : 0;

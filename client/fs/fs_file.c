@@ -4,6 +4,7 @@
  * lease or from the shard, so it sees what any client has written
  * before. A close commits the data, unless no other client can reach the file.
  */
+#include <assert.h>
 #include <stdatomic.h>
 
 #include "common/clock.h"
@@ -209,6 +210,7 @@ int fs_create(const struct fs_caller *caller,
 
 void fs_cache_cancel_open(struct fs_file *file)
 {
+    assert(file->has_cache);
     if ((file->flags & O_TRUNC) != 0) {
         fs_cache_miss_truncation(file->client, inode_number(file->inode));
     }

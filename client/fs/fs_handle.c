@@ -1,4 +1,5 @@
 /* The state of an open file, and whether it can still be used. */
+#include <assert.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -68,6 +69,7 @@ void fs_end_writer(struct fs_file *handle)
     if (!atomic_exchange(&handle->is_writer, false)) {
         return;
     }
+    assert(fs_is_writable(handle));
     has_commit = file_remove_writer(
         handle->file, inode_attr(inode, &attr) ? attr.ctime_ns : 0);
     announcer_note_close(&handle->client->announcer, inode_number(inode),

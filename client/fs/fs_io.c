@@ -1,4 +1,5 @@
 /* Reading and writing open files, and operations on ranges of them. */
+#include <assert.h>
 #include <linux/falloc.h>
 #include <unistd.h>
 
@@ -96,6 +97,7 @@ static int write_at(const struct fs_caller *caller,
     };
     int rc;
 
+    assert(!io->is_append);
     if (!byte_set_is_valid(write.bytes)) {
         return io->size > 0 ? -EFBIG : 0;
     }

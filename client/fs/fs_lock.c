@@ -4,6 +4,7 @@
  * So all files are committed before a lock passes on (W5), and a client that
  * acquires one invalidates what it has cached of an older version of the file,
  * and of the files that the program has mapped. */
+#include <assert.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <time.h>
@@ -241,6 +242,7 @@ static void release_old_flock(struct fs_file *handle,
     struct file_lock_grant unused;
     int rc;
 
+    assert(lock->whole);
     none.type = FILE_LOCK_NONE;
     none.first = 0;
     rc = guard_writes(handle, &none, false);

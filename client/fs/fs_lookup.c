@@ -1,5 +1,6 @@
 /* Looking up names. The kernel caches hardly any (see inode_lease.c), so most
  * lookups end in client/name/name_cache.h. */
+#include <assert.h>
 #include <string.h>
 
 #include "common/clock.h"
@@ -53,6 +54,7 @@ static int look_up_once(struct fs_lookup *lookup)
     struct name_query *query = &lookup->query;
     int rc;
 
+    assert(lookup->inode == NULL);
     query->stamp = query->began = inode_table_now(client->inodes);
     leases_note_use(client->leases, query->parent, false);
     rc = name_fetch(client->names, query);
@@ -104,6 +106,7 @@ void fs_lookup_finish(const struct fs_lookup *lookup,
     struct client *client = lookup->client;
     int64_t name_ms = 0;
 
+    assert(lookup->attr.nlink > 0);
     inode_name_set(lookup->inode, lookup->query.parent, lookup->query.name);
     /* rsync, cp and tar use each name twice, long after their listing. */
     if (S_ISDIR(lookup->attr.mode) || lookup->query.is_copied ||

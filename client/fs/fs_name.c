@@ -1,6 +1,8 @@
 /* Creating, linking and removing names. A change is made locally if the
  * directory is leased (client/lease/leases.h), and otherwise by its shard. */
 
+#include <assert.h>
+
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "cluster/meta/root_only.h"
@@ -138,6 +140,7 @@ static int create_draft(struct client *client,
     const Gabion__Attr *attr;
     int rc;
 
+    assert(body->is_draft);
     (void)leases_acquire_early(client->leases, body->parent);
     rc = leases_apply(client->leases, *op, ret_attr);
     if (rc != -ERR_NEEDS_SHARD) {
@@ -168,6 +171,7 @@ static int create_named(struct client *client,
     const Gabion__Create *body = op->create;
     int rc = leases_prepare(client->leases, body->parent, name);
 
+    assert(!body->is_draft);
     if (rc == 0) {
         rc = leases_apply(client->leases, *op, ret_attr);
     }
@@ -191,6 +195,7 @@ static int create_inode(const struct fs_caller *caller,
     struct quota_charge charge = { 0 };
     int rc = body->is_draft ? check_draft_level(client) : fs_check_name(name);
 
+    assert(!body->is_draft || (S_ISREG(body->mode) && name[0] == '\0'));
     if (rc == 0) {
         rc = session_new_ino(client->session, choose_slot(client, body, name),
                              &body->ino);
@@ -352,6 +357,8 @@ static int submit_link(struct client *client,
     const Gabion__Link *body = op->link;
     int rc = leases_expose(client->leases, body->ino, body->parent);
 
+    assert(body->ino == inode_number(inode));
+    assert(ino_realm(body->ino) == ino_realm(body->parent));
     if (rc == 0) {
         rc = fs_commit_deferred_attr(inode);
     }

@@ -12,6 +12,7 @@
  * pending, and the deferred rename *awaits* its commit, so many such files
  * share one sync. Either way the shard refuses the rename unless the file has
  * the data version that the commit gives it. */
+#include <assert.h>
 #include <inttypes.h>
 
 #include "cluster/meta/ino.h"
@@ -131,6 +132,8 @@ static int submit_rename(struct client *client,
     };
     int rc;
 
+    assert(flags <= RENAME_EXCHANGE);
+    assert(ino_realm(rename->parent) == ino_realm(rename->new_parent));
     body.flags = flags;
     rc = flush_before(client, rename, flags);
     if (rc != 0) {
@@ -256,6 +259,7 @@ static int prepare_replace(struct client *client,
                  ? find_source(client, rename)
                  : -ERR_NEEDS_SHARD;
 
+    assert(rename->target != 0);
     if (rc == 0 && rename->is_regular) {
         rc = sync_source(client, body->ino,
                          is_in_one_shard(client, rename) ? &body->data_version
@@ -274,6 +278,7 @@ static int rename_locally(struct client *client,
     Gabion__Rename body = encode(rename);
     int rc = leases_prepare(leases, rename->parent, rename->name);
 
+    assert(flags == 0 || flags == RENAME_NOREPLACE);
     if (rc == 0) {
         rc = leases_prepare(leases, rename->new_parent, rename->new_name);
     }

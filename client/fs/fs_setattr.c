@@ -1,5 +1,6 @@
 /* Changing attributes. A change is buffered with the data of a new file,
  * deferred for an owned inode, or else submitted to the shard. */
+#include <assert.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -37,6 +38,7 @@ static int truncate_file(const struct fs_caller *caller,
     int rc =
         set->file == NULL ? fs_check_not_running(caller->client, inode) : 0;
 
+    assert((set->valid & FS_SET_SIZE) != 0);
     if (rc == 0) {
         rc = fs_drop_privileges(caller, inode, !caller->keeps_setid);
     }
@@ -242,6 +244,7 @@ static int set_metadata(const struct fs_caller *caller,
     op.now_ns = clock_real_ns();
     body.ino = inode_number(inode);
     fill_body(set, op.now_ns, &body);
+    assert(body.valid != 0);
     if (!client->config.sync_data && buffer_change(inode, &body, op.now_ns)) {
         return fs_attr_get(client, inode, ret_attr);
     }

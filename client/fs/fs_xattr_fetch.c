@@ -1,6 +1,7 @@
 /* Reads stored extended attributes. A program that needs those of one file
  * (chown -R, rsync -X, ls -l) probably needs those of its siblings next, so
  * they are prefetched. */
+#include <assert.h>
 #include <string.h>
 
 #include "cluster/validate/validate.h"
@@ -108,6 +109,7 @@ int fs_xattr_get(struct client *client,
     Gabion__Attr attr;
     int rc = fs_attr_get(client, inode, &attr);
 
+    assert(output->length == 0); /* an ACL is edited in place */
     if (rc != 0) {
         return rc;
     }

@@ -1,5 +1,6 @@
 #include "client/quota/quotas.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -214,6 +215,7 @@ int quota_charge_begin(struct quota_charge *charge, struct quota_amount amount)
 {
     int rc;
 
+    assert(quota_is_zero(charge->amount));
     if (charge->set.n == 0 || quota_is_zero(amount)) {
         return 0;
     }
