@@ -1,5 +1,6 @@
 #include "client/data/fetch.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -120,6 +121,8 @@ static int read_merged(const struct fetch_env *env, const struct group *group)
     for (size_t i = 0; i < group->n && rc == 0; i++) {
         const struct fetch_piece *piece = &group->pieces[i];
 
+        assert(piece->offset >= first->offset &&
+               piece->offset + piece->length <= group->end);
         memcpy(piece->target, data + (piece->offset - first->offset),
                piece->length);
     }
@@ -155,6 +158,7 @@ static void work(struct fetch *fetch)
         (void)pthread_mutex_lock(&fetch->lock);
         fetch->rc = fetch->rc != 0 ? fetch->rc : rc;
         fetch->n_done += group.n;
+        assert(fetch->n_done <= fetch->next && fetch->next <= fetch->n);
         if (fetch->n_done == fetch->n) {
             (void)pthread_cond_signal(&fetch->done);
         }
@@ -165,6 +169,7 @@ static void work(struct fetch *fetch)
 static void unref(struct fetch *fetch)
 {
     if (--fetch->refs == 0) {
+        assert(fetch->n_done == fetch->n);
         (void)pthread_cond_destroy(&fetch->done);
         (void)pthread_mutex_destroy(&fetch->lock);
         free(fetch);

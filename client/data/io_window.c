@@ -1,5 +1,6 @@
 #include "client/data/io_window.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -135,6 +136,7 @@ void io_window_end(struct io_window *window,
                    int64_t now_ns)
 {
     LOCK_GUARD(&window->lock);
+    assert(window->n_running > 0 && sample->n_finished <= window->n_finished);
     window->n_running--;
     if (is_full) {
         learn_locked(window, sample, now_ns);

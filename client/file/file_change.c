@@ -4,6 +4,7 @@
  * same change to the pending data, which is committed later as usual. If no
  * other mount can access the file, a truncation or allocation is only recorded
  * in the pending data instead. */
+#include <assert.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -268,6 +269,7 @@ static int cut_locked(struct file *file, const struct cut *cut)
                  ? pending_drop_range(active, cut->from, cut->to)
                  : 0;
 
+    assert(cut->from <= cut->to);
     if (rc == 0 && cut->from < hidden_end) {
         rc = extent_map_add(&active->holes, cut->from, hidden_end);
     }
@@ -373,6 +375,7 @@ static int copy_bytes(struct file *source,
         }
         done += rc == 0 ? n : 0;
     }
+    assert(done <= length);
     free(bytes);
     *ret_length = done;
     return done > 0 ? 0 : rc;

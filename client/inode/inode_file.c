@@ -15,6 +15,7 @@ static void idle_remove_locked(struct inode *inode)
     }
     TAILQ_REMOVE(&table->idle, inode, idle_link);
     table->n_idle--;
+    assert((table->n_idle == 0) == TAILQ_EMPTY(&table->idle));
     state_move(&inode_file_machine, &inode->file_state, INODE_FILE_USED);
 }
 

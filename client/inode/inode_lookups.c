@@ -5,6 +5,7 @@
  * Above the limit, a lookup therefore asks the kernel to forget the inodes that
  * were looked up longest ago. That has no effect on an inode in use, and on
  * kernels before Linux 6.18. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -59,6 +60,8 @@ static void unlist_locked(struct inode *inode)
     if (inode->kernel_state == KERNEL_RECENT) {
         TAILQ_REMOVE(&inode->table->recent, inode, recent_link);
         inode->table->n_recent--;
+        assert((inode->table->n_recent == 0) ==
+               TAILQ_EMPTY(&inode->table->recent));
         state_move(&inode_kernel_machine, &inode->kernel_state, KERNEL_AGED);
     }
 }
@@ -75,6 +78,7 @@ static size_t take_surplus_locked(struct inode_table *table,
                                                                          : 0;
     size_t n = 0;
 
+    assert(n_taken <= table->n_recent);
     for (size_t i = 0; i < n_taken; i++) {
         struct inode *oldest = TAILQ_FIRST(&table->recent);
 

@@ -1,4 +1,5 @@
 /* The file locks that shards have granted to processes on this mount. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -57,6 +58,7 @@ struct held *held_get_locked(struct file_locks *locks,
 void held_drop_locked(struct file_locks *locks, struct held *held)
 {
     if (!held->is_held && held->n_trying == 0 && !held->is_releasing) {
+        assert(held->holder != NULL || locks->n_unreleased > 0);
         locks->n_unreleased -= held->holder == NULL;
         hash_table_remove(&locks->held, &held->link);
         free(held);

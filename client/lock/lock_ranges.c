@@ -1,5 +1,6 @@
 #include "client/lock/lock_ranges.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -61,6 +62,8 @@ static void remove_at(struct lock_range **place)
  * split is its owner's only one near the lock. Errors: -ENOMEM */
 static int cut(struct lock_range *range, const Gabion__LockFile *lock)
 {
+    assert(overlap(&range->lock, lock));
+    assert(range->lock.first < lock->first || range->lock.last > lock->last);
     if (range->lock.first >= lock->first) {
         range->lock.first = lock->last + 1;
         return 0;
