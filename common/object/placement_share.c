@@ -1,5 +1,6 @@
 #include "common/object/placement_share.h"
 
+#include <assert.h>
 #include <stdbool.h>
 
 #define WHOLE ((uint64_t)1 << PLACEMENT_SHARE_BITS)
@@ -32,6 +33,7 @@ void placement_share_divide(const uint64_t *weights,
     for (uint32_t i = 0; i < n; i++) {
         if (ret_shares[i] == 0 && weights[i] > 0) {
             ret_shares[i] = weights[i] * picks_left * WHOLE / weight_left;
+            assert(ret_shares[i] < WHOLE);
         }
     }
 }

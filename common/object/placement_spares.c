@@ -52,6 +52,7 @@ static void insert(struct spares *spares, uint32_t place, uint32_t id)
 
 static void drop(struct spares *spares, uint32_t place)
 {
+    assert(place < spares->n);
     spares->n--;
     memmove(&spares->ids[place], &spares->ids[place + 1],
             (spares->n - place) * sizeof *spares->ids);
@@ -150,6 +151,7 @@ void placement_add_spares(const struct placement_lists *old,
     uint16_t joining[PLACEMENT_NODES_MAX];
     size_t n_joining = 0;
 
+    assert(n_assigned <= width && width <= n_nodes);
     classify_nodes(old, nodes, n_nodes, standing);
     for (size_t i = 0; i < n_nodes; i++) {
         if (standing[nodes[i].id] == JOINING) {
@@ -181,6 +183,7 @@ void placement_add_spares(const struct placement_lists *old,
         while (spares.n > n_wanted) {
             drop(&spares, MIN(n_wanted / 2, n_wanted - n_last));
         }
+        assert(spares.n == n_wanted);
         memcpy(assigned + n_assigned, spares.ids, n_wanted * sizeof *assigned);
     }
 }

@@ -420,6 +420,7 @@ bool policy_narrow(struct objio_policy *policy, uint32_t n_nodes)
     policy->m = MAX(policy->m, 1);
     policy->k = n_nodes > policy->m ? n_nodes - policy->m : 1;
     policy->min_write = policy->k + n_beyond;
+    assert(policy->k < policy->min_write && policy->min_write <= n_nodes);
     policy->is_narrow = true;
     return true;
 }

@@ -41,6 +41,7 @@ static void probe_done(struct block_op *op)
 {
     struct probes *probes = op->context;
 
+    assert(probes->n_running > 0);
     probes->n_running--;
     op->context = NULL;
 }
@@ -75,6 +76,7 @@ static void probe(struct block_io *io, struct node_list *nodes)
     }
     nodes->n = 0;
     for (uint32_t i = 0; i < n; i++) {
+        assert(ops[i].context == NULL); /* it has completed */
         if (ops[i].rc == -EHOSTUNREACH) {
             nodes->ids[nodes->n++] = ops[i].node;
         }
