@@ -269,6 +269,7 @@ static Gabion__ClassTable *add_table(Gabion__ClusterMap *map,
     map->class_table = tables;
     table = wire_new(&gabion__class_table__descriptor);
     if (table != NULL) {
+        assert(map->n_class_table < DISK_CLASSES);
         table->disk_class = disk_class;
         tables[map->n_class_table++] = table;
     }

@@ -105,6 +105,9 @@ static void consider(struct search *search,
     unsigned n_slots = step.part.end - step.part.first;
     double peak = pressure(minus(search->total, part), search->limit);
 
+    assert(step.receiver != search->source && step.part.first > 0);
+    assert(step.part.first < step.part.end && n_slots < all.end - all.first);
+    assert(step.part.first == all.first || step.part.end == all.end);
     peak = MAX(peak, pressure(part, search->limit));
     peak = MAX(peak, pressure(merged, search->limit));
     if (step.heir == search->source || relief->is_excluded[step.receiver] ||

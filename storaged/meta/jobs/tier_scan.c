@@ -1,5 +1,6 @@
 #include "storaged/meta/jobs/tier_scan.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
@@ -120,6 +121,8 @@ static void visit(void *context, const struct meta_use *use)
     } else if (plan->n > 0 && !fits(search, piece, target)) {
         search->has_more = true;
     } else {
+        assert(plan->n < REWRITE_PIECES_MAX);
+        assert(plan->n > 0 || plan->bytes == 0);
         search->target = target;
         search->is_shared = piece->live > piece->object.size;
         plan->pieces[plan->n++] = *piece;
@@ -147,6 +150,7 @@ static int add_object(struct meta_reader *reader,
 {
     int rc;
 
+    assert(!search->has_more && !search->is_shared);
     search->n_before = search->plan->n;
     search->is_in_use = false;
     rc = meta_read_uses(reader, id, visit, search);
@@ -215,6 +219,7 @@ static int move_plan(const struct search *search,
     struct objio_policy *policy = &search->plan->policy;
     struct extent_mover paced = *mover;
 
+    assert(search->plan->n > 0);
     *policy = policy_to_objio(search->target, &search->map->policy);
     paced.can_wait = cluster_classes_spilling(search->map) == 0;
     if (search->tier == META_TIER_NARROW) {

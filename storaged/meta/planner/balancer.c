@@ -5,6 +5,7 @@
  *
  * The samples are only in memory. Whatever interrupts their series, such as an
  * election or a move, restarts the wait for a lasting overload. */
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -244,6 +245,8 @@ static bool exclude_unfit(struct planner *planner,
         if (target[slot] == from) {
             continue;
         }
+        /* Otherwise plan() might never end. */
+        assert(target[slot] != source && !relief->is_excluded[target[slot]]);
         gains[target[slot]] = true;
         if (from == source) {
             n_of_source += relief->slots[slot].n_inodes;
@@ -361,6 +364,7 @@ static void relieve_worst(struct planner *planner,
     uint32_t worst = 0;
     int rc;
 
+    assert(balancer->relief.n_shards == map->n_shards);
     for (uint32_t i = 0; i < map->n_shards; i++) {
         double pressure = slot_relief_pressure(&balancer->relief, i);
 

@@ -1,5 +1,6 @@
 /* Decides when the hot tiers of a class spill. The map has the result, so
  * mounts, rewriters and status all agree on it. */
+#include <assert.h>
 #include <errno.h>
 #include <sys/param.h>
 
@@ -47,6 +48,7 @@ static bool is_full(const struct cluster_space *sample,
 {
     size_t n_low = 0;
 
+    assert(sample->n <= n_up);
     for (size_t i = 0; i < sample->n; i++) {
         const struct node_space *node = &sample->nodes[i];
         uint64_t wanted =
