@@ -1,5 +1,7 @@
 #include "storaged/block/group_sync.h"
 
+#include <assert.h>
+
 #include "common/thread/lock_guard.h"
 
 void group_sync_init(struct group_sync *group,
@@ -21,6 +23,7 @@ static void run_locked(struct group_sync *group)
 {
     int rc;
 
+    assert(!group->running && group->n_begun == group->n_ended);
     group->running = true;
     group->n_begun++;
     (void)pthread_mutex_unlock(&group->lock);
