@@ -32,6 +32,8 @@ static void note_sent_locked(struct express_connection *connection, int rc)
                           ? EPOLLOUT
                           : EPOLLIN;
 
+    assert(connection->state != EXPRESS_RECEIVING &&
+           connection->state != EXPRESS_ORPHANED);
     connection->state = rc == 0 ? EXPRESS_RECEIVING : EXPRESS_SENDING;
     if ((rc == 0 && connection->is_draining) ||
         (events != connection->events &&
@@ -111,6 +113,7 @@ static int deliver(struct express_connection *connection,
     }
     grpc_byte_buffer_destroy(message);
     LOCK_GUARD(&connection->lock);
+    assert(connection->state == EXPRESS_SERVING);
     connection->state = EXPRESS_RECEIVING;
     if (rc != 0 || connection->is_draining) {
         return -ECONNRESET;
@@ -146,9 +149,11 @@ static void end(struct express_connection *connection)
         connection->stream->closed(connection->stream_state);
     }
     (void)pthread_mutex_lock(&connection->lock);
+    assert(connection->state != EXPRESS_ORPHANED);
     express_wire_break(connection->wire);
     (void)watch(connection, EPOLL_CTL_DEL, 0);
     is_serving = connection->state == EXPRESS_SERVING;
+    assert(!is_serving || connection->stream == NULL); /* it gets no reply */
     connection->state = EXPRESS_ORPHANED;
     (void)pthread_mutex_unlock(&connection->lock);
     if (!is_serving) {
@@ -183,12 +188,15 @@ void express_connection_drain(struct express_connection *connection)
 
 int express_connection_start(struct express_connection *connection)
 {
+    assert(connection->state == EXPRESS_NEW && connection->ended != NULL);
     (void)pthread_mutex_init(&connection->lock, NULL);
     return watch(connection, EPOLL_CTL_ADD, EPOLLOUT);
 }
 
 void express_connection_close(struct express_connection *connection)
 {
+    assert(connection->state == EXPRESS_NEW ||
+           connection->state == EXPRESS_ORPHANED);
     express_wire_free(connection->wire);
     (void)pthread_mutex_destroy(&connection->lock);
 }

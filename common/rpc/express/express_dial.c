@@ -1,5 +1,6 @@
 #include "common/rpc/express/express_dial.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -104,8 +105,12 @@ static int send_preamble(struct express_dial *dial)
 int express_dial_step(struct express_dial *dial, struct express_wire **ret_wire)
 {
     struct express_frame welcome;
-    int rc = dial->request != NULL ? use_ticket(dial) : 0;
+    int rc;
 
+    /* It is in exactly one stage, and thus has not ended. */
+    assert((dial->request != NULL) + (dial->fd >= 0) + (dial->wire != NULL) ==
+           1);
+    rc = dial->request != NULL ? use_ticket(dial) : 0;
     if (rc == 0 && dial->wire == NULL) {
         rc = send_preamble(dial);
     }

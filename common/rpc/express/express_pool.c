@@ -55,6 +55,7 @@ struct express_wire *express_pool_take(struct express_pool *pool,
     while (pool->n_idle > 0) {
         const struct idle_wire *idle = &pool->idle[--pool->n_idle];
 
+        assert(!express_wire_is_broken(idle->wire));
         if (now_ms < idle->since_ms + TRUSTED_MS ||
             !express_wire_has_ended(idle->wire)) {
             pool->n_lent++;
@@ -73,7 +74,8 @@ static void add_idle(struct express_pool *pool,
                      struct express_wire *wire,
                      int64_t now_ms)
 {
-    assert(pool->n_idle < EXPRESS_POOL_WIRES_MAX);
+    assert(pool->n_idle + pool->n_lent < EXPRESS_POOL_WIRES_MAX);
+    assert(express_wire_pollfd(wire).events == POLLIN); /* all is sent */
     pool->idle[pool->n_idle++] = (struct idle_wire){ wire, now_ms };
     pool->due_ms = MIN(pool->due_ms, now_ms + UNUSED_MS);
 }
@@ -136,6 +138,8 @@ int64_t express_pool_check(struct express_pool *pool,
                            grpc_completion_queue *cq,
                            int64_t now_ms)
 {
+    assert(pool->n_idle + pool->n_lent + pool->n_dials + pool->n_wanted <=
+           EXPRESS_POOL_WIRES_MAX);
     close_idle(pool, now_ms - UNUSED_MS);
     for (unsigned i = pool->n_dials; i-- > 0;) {
         if (step_dial(pool, pool->dials[i], now_ms)) {

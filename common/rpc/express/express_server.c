@@ -88,6 +88,7 @@ static bool start_loop(struct loop *loop)
 {
     struct epoll_event stop = { .events = EPOLLIN };
 
+    assert(!loop->is_started);
     loop->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     loop->stop_fd = eventfd(0, EFD_CLOEXEC);
     loop->is_started =
@@ -133,6 +134,8 @@ static void adopt_locked(struct express_server *server,
             ? malloc(sizeof *connection)
             : NULL;
 
+    /* Draining would miss this connection, and stopping would wait for it. */
+    assert(!server->is_draining);
     if (connection == NULL) {
         express_wire_free(wire);
         return;
@@ -254,6 +257,7 @@ int express_server_new(struct rpc_server *rpc,
     struct express_server *server =
         calloc(1, sizeof *server + n_threads * sizeof *server->loops);
 
+    assert(n_threads > 0);
     if (server == NULL) {
         return -ENOMEM;
     }

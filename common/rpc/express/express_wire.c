@@ -133,6 +133,7 @@ static int send_encrypted(struct express_wire *wire,
              MSG_DONTWAIT | MSG_NOSIGNAL | (out->n_left > 0 ? MSG_MORE : 0));
     size_t n_sent = n > 0 ? (size_t)n : 0;
 
+    assert(out->backlog == NULL || data == out->backlog);
     if (n < 0 && errno != EAGAIN) {
         return -ECONNRESET;
     }
@@ -160,6 +161,7 @@ static int send_chunk(struct express_wire *wire)
     size_t n = MIN(out->n_left - size, CHUNK_SIZE);
     uint8_t *chunk = space + CHUNK_SIZE - n; /* where the stack is in use */
 
+    assert(n > 0 && out->backlog == NULL);
     memcpy(chunk, out->head, size);
     consume(out, size, NULL);
     consume(out, n, chunk + size);
@@ -262,6 +264,7 @@ static uint8_t *next_byte(struct input *in)
 /* Count the bytes that have arrived at next_byte(), and decrypt them. */
 static void note_received(struct input *in, size_t size)
 {
+    assert(size <= GRPC_SLICE_LENGTH(in->frame) - in->n_received);
     if (in->seal != NULL && in->n_received < in->body_size) {
         frame_seal_apply(in->seal, next_byte(in),
                          MIN(size, in->body_size - in->n_received),
@@ -311,6 +314,8 @@ static int end_frame(struct input *in, struct express_frame *ret_frame)
     grpc_slice message;
     size_t text_size;
 
+    assert(in->body_size >= sizeof header &&
+           in->n_received == GRPC_SLICE_LENGTH(in->frame));
     if (in->seal != NULL &&
         frame_seal_end(in->seal, body + in->body_size) != 0) {
         return -EBADMSG;
@@ -419,6 +424,7 @@ void express_wire_free(struct express_wire *wire)
     if (wire == NULL) {
         return;
     }
+    assert(n_wires > 0);
     release_message(&wire->out);
     free(wire->out.backlog);
     if (wire->in.body_size > 0) {
