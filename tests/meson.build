@@ -13,7 +13,7 @@ add_test_setup('isolated', exe_wrapper: find_program('isolate.sh'),
 subdir('bench')
 subdir('unit')
 subdir('cluster')
-if get_option('b_sanitize') == 'none'
+if get_option('b_sanitize') != 'thread' # it has one real thread
   subdir('sim/cluster')
 endif
 subdir('fuzz')

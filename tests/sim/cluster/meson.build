@@ -48,7 +48,13 @@ image = shared_module('image', 'image/locals.c', include_directories: root,
 simulation = executable('simulation', sim_sources, include_directories: root, export_dynamic: true,
   dependencies: [protobuf_c, isal, jansson, sqlite3, fast_linker])
 alias_target('simulate', simulation, image)
-test('fixed_seeds', files('fixed_seeds.sh'), args: meson.project_build_root(), depends: [simulation, image],
-  suite: 'simulation', priority: 190, timeout: 1200)
 test('patterns', simulation, args: ['--patterns', '*', '1'], depends: image, suite: 'simulation', timeout: 600)
-test('many_nodes', simulation, args: ['--nodes', '100', '1'], depends: image, suite: 'simulation', timeout: 600)
+# With the sanitizers, a run takes five times as long, and each process 90 MB more. scripts/soak runs more seeds.
+if get_option('b_sanitize') == 'none'
+  test('fixed_seeds', files('fixed_seeds.sh'), args: meson.project_build_root(), depends: [simulation, image],
+    suite: 'simulation', priority: 190, timeout: 1200)
+  test('many_nodes', simulation, args: ['--nodes', '100', '1'], depends: image, suite: 'simulation', timeout: 600)
+else
+  test('one_seed', simulation, args: ['--set', 'net.express=1', '--set', 'net.latency_us=100', '1'], depends: image,
+    suite: 'simulation', timeout: 600)
+endif

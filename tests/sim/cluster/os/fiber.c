@@ -1,16 +1,26 @@
 /* swapcontext(3) makes a system call, so only the first switch to a fiber uses
- * a context, and the others _longjmp(3). Its fortified form refuses to jump to
- * another stack. */
-#undef _FORTIFY_SOURCE
-
+ * a context, and the others _longjmp(3). That function is looked up in the C
+ * library itself. Its fortified form refuses to jump to another stack, and
+ * AddressSanitizer's form stops checking the frames that it leaves. */
 #include "tests/sim/cluster/os/fiber.h"
 
 #include <assert.h>
+#include <dlfcn.h>
+#include <gnu/lib-names.h>
 #include <setjmp.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <ucontext.h>
 
 #include "tests/sim/cluster/run/report.h"
+
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/asan_interface.h>
+#else
+#define __sanitizer_start_switch_fiber(state, stack, size)  ((void)(state))
+#define __sanitizer_finish_switch_fiber(state, stack, size) ((void)(state))
+#define __asan_unpoison_memory_region(address, size)        ((void)0)
+#endif
 
 #define STACK_SIZE ((size_t)1 << 20)
 #define GUARD_SIZE ((size_t)1 << 17)
@@ -29,10 +39,15 @@ struct fiber {
     void (*run)(void);
     void *stack;             /* owned */
     struct fiber *next_free; /* owned */
+
+    /* The stack as AddressSanitizer knows it, which includes that of main(). */
+    const void *checked_stack;
+    size_t checked_size;
 };
 
 static struct fiber main_fiber = { .state = FIBER_STARTED };
 static struct fiber *current = &main_fiber;
+static struct fiber *previous;
 static struct fiber *free_fibers;
 static unsigned n_fibers;
 
@@ -54,7 +69,8 @@ struct fiber *fiber_new(void (*run)(void))
             (void)madvise(memory, GUARD_SIZE + STACK_SIZE, MADV_NOHUGEPAGE);
         }
         fiber = sim_alloc(sizeof *fiber);
-        fiber->stack = memory + GUARD_SIZE;
+        fiber->checked_stack = fiber->stack = memory + GUARD_SIZE;
+        fiber->checked_size = STACK_SIZE;
     }
     fiber->run = run;
     return fiber;
@@ -65,6 +81,7 @@ void fiber_free(struct fiber *fiber)
     assert(fiber != current);
     if (fiber->state == FIBER_STARTED) {
         fiber->state = FIBER_REUSED;
+        __asan_unpoison_memory_region(fiber->stack, STACK_SIZE);
     }
     fiber->next_free = free_fibers;
     free_fibers = fiber;
@@ -75,9 +92,16 @@ struct fiber *fiber_current(void)
     return current != &main_fiber ? current : NULL;
 }
 
+static void finish_switch(void *sanitizer_state)
+{
+    __sanitizer_finish_switch_fiber(sanitizer_state, &previous->checked_stack,
+                                    &previous->checked_size);
+}
+
 static void begin(void)
 {
     (void)_setjmp(current->start);
+    finish_switch(NULL);
     current->state = FIBER_STARTED;
     current->run();
     assert(false);
@@ -85,11 +109,18 @@ static void begin(void)
 
 static void jump(void)
 {
+    static void (*plain_longjmp)(jmp_buf target, int value);
     static ucontext_t context;
 
+    if (plain_longjmp == NULL) {
+        void *symbol = dlsym(dlopen(LIBC_SO, RTLD_LAZY), "_longjmp");
+
+        assert(symbol != NULL);
+        memcpy(&plain_longjmp, &symbol, sizeof symbol);
+    }
     if (current->state != FIBER_NEW) {
-        _longjmp(current->state == FIBER_REUSED ? current->start : current->now,
-                 1);
+        plain_longjmp(
+            current->state == FIBER_REUSED ? current->start : current->now, 1);
     }
     (void)getcontext(&context);
     context.uc_stack.ss_sp = current->stack;
@@ -100,10 +131,14 @@ static void jump(void)
 
 void fiber_switch(struct fiber *to)
 {
-    struct fiber *previous = current;
+    void *sanitizer_state = NULL;
 
+    previous = current;
     current = to != NULL ? to : &main_fiber;
+    __sanitizer_start_switch_fiber(&sanitizer_state, current->checked_stack,
+                                   current->checked_size);
     if (_setjmp(previous->now) == 0) {
         jump();
     }
+    finish_switch(sanitizer_state);
 }

@@ -64,6 +64,9 @@ void image_init(const char *path, bool is_debugged)
         sim_fail("image", "cannot read %s", original.path);
     }
     read_segments();
+#ifdef __SANITIZE_ADDRESS__
+    original.copied_size = size; /* a report reads the symbols of each copy */
+#endif
     if (is_debugged) {
         original.copied_size = size;
         original.code = NULL;

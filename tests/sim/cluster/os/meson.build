@@ -6,6 +6,7 @@ sim_sources += files(
   'posix_thread.c',
   'process.c',
   'process_calls.c',
+  'sanitizers.c',
   'thread.c',
   'timer.c',
 )
