@@ -139,6 +139,7 @@ void faults_start(void)
         { "fault.nodes", node_faults, gap_ns * 3, true, is_calm },
         { "fault.mounts", mount_faults, gap_ns * 4, true, is_calm },
         { "fault.network", network_faults, gap_ns, true, is_calm },
+        { "fault.connections", connection_faults, gap_ns * 3, true, is_calm },
         { "fault.disks", disk_faults, gap_ns * 2, true, is_calm },
     };
     const struct action_lane sessions = { "fault.sessions", session_faults,

@@ -20,6 +20,7 @@ extern const struct action blackout_faults[];
 extern const struct action mount_faults[];
 extern const struct action session_faults[];
 extern const struct action network_faults[];
+extern const struct action connection_faults[];
 extern const struct action disk_faults[];
 
 struct sim_node *fault_pick_node(struct rng *rng);

@@ -4,6 +4,7 @@ sim_sources += files(
   'backups.c',
   'cluster.c',
   'command.c',
+  'connection_faults.c',
   'disk_faults.c',
   'faults.c',
   'history.c',

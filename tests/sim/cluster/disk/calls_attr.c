@@ -11,6 +11,7 @@
 #include <sys/xattr.h>
 
 #include "tests/sim/cluster/disk/file_io.h"
+#include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/run/report.h"
 
 #define N_INODES 1000000u
@@ -80,6 +81,9 @@ int sim_lstat64(const char *path, struct stat64 *ret_status)
 
 int sim_fstat64(int fd, struct stat64 *ret_status)
 {
+    if (fd >= SOCKET_FD_MIN) {
+        return socket_fstat(fd, ret_status);
+    }
     return sim_fstatat64(fd, "", ret_status, AT_EMPTY_PATH);
 }
 

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/mman.h>
 
 #include "tests/sim/cluster/disk/hooks.h"
@@ -12,7 +11,6 @@
 #include "tests/sim/cluster/run/report.h"
 
 REPLACE(dup3);
-REPLACE(eventfd);
 REPLACE(memfd_create);
 
 /* ------------------------------------------------------------- descriptions */
@@ -174,13 +172,6 @@ int sim_memfd_create(const char *name, unsigned flags)
 {
     (void)name, (void)flags;
     return descriptor_open(new_memory(), O_RDWR);
-}
-
-/* The product uses one only to reserve a descriptor. */
-int sim_eventfd(unsigned count, int flags)
-{
-    (void)count, (void)flags;
-    return descriptor_open(new_memory(), O_PATH);
 }
 
 /* -------------------------------------------------------------------- paths */

@@ -1,4 +1,5 @@
 image_sources += files(
+  'express.c',
   'grpc_log.c',
   'limits.c',
   'thread_start.c',

@@ -15,7 +15,6 @@
 
 REPLACE(writev);
 REPLACE(socketpair);
-REPLACE(recv);
 REPLACE(kill);
 REPLACE(raise);
 REPLACE(waitpid);
@@ -124,11 +123,10 @@ static short poll_peer(int64_t until_ns)
     return POLLIN;
 }
 
-ssize_t sim_recv(int fd, void *ret_bytes, size_t size, int flags)
+ssize_t fusefs_receive(void *ret_bytes, size_t size)
 {
     struct fusefs *self = fusefs_self();
 
-    assert(fd >= 0 && flags == 0);
     (void)poll_peer(NEVER);
     size = MIN(size, self->message_size);
     memcpy(ret_bytes, self->message, size);

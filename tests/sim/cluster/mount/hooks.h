@@ -37,4 +37,5 @@ bool fusefs_is_device(int fd);
 ssize_t fusefs_read(void *ret_bytes, size_t size);
 ssize_t fusefs_write(const void *bytes, size_t size);
 ssize_t fusefs_send(const void *bytes, size_t size);
+ssize_t fusefs_receive(void *ret_bytes, size_t size);
 int fusefs_poll(struct pollfd *polled, int ms);

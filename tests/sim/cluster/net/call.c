@@ -234,13 +234,6 @@ void call_receive(grpc_call *call, struct packet *packet)
 
 /* ------------------------------------------------------------------ sending */
 
-static request_observer *observer;
-
-void network_observe(request_observer *observe)
-{
-    observer = observe;
-}
-
 static void send_packet(grpc_call *call, struct packet *packet)
 {
     struct exchange *exchange = call->exchange;
@@ -249,16 +242,10 @@ static void send_packet(grpc_call *call, struct packet *packet)
         STAILQ_INSERT_TAIL(&exchange->unsent, packet, link);
         return;
     }
-    if (is_traced(TRACE_MESSAGES)) {
-        trace_packet(call, packet);
-    }
-    if (observer != NULL && call->side == CLIENT && packet->has_message) {
-        observer(call->process->machine, exchange->method,
-                 GRPC_SLICE_START_PTR(packet->message),
-                 GRPC_SLICE_LENGTH(packet->message));
-    }
-    report_hash_bytes(GRPC_SLICE_START_PTR(packet->message),
-                      GRPC_SLICE_LENGTH(packet->message));
+    message_note(&(struct message){ &exchange->connection->ends[call->side],
+                                    exchange->number, exchange->method,
+                                    packet->has_message, packet->message,
+                                    (int)packet->status, packet->details });
     packet->exchange = exchange;
     exchange->n_references++;
     connection_send(&exchange->connection->ends[call->side], packet);
@@ -422,8 +409,11 @@ void grpc_call_unref(grpc_call *call)
 char *grpc_call_get_peer(grpc_call *call)
 {
     const struct process *peer = call->exchange->calls[!call->side].process;
+    int port = call->side == CLIENT
+                   ? server_port(call->exchange->connection->server)
+                   : peer->pid;
 
-    return sim_format("ipv4:%s:%d", peer->machine->address, peer->pid);
+    return sim_format("ipv4:%s:%d", peer->machine->address, port);
 }
 
 grpc_auth_context *grpc_call_auth_context(grpc_call *call)

@@ -78,7 +78,7 @@ static void end_handshake(void *context)
     } else if (!server_is_responsive(server)) {
         later(channel, send_handshake, RETRANSMIT_NS / 4);
     } else {
-        channel->connection = connection_new(channel->process, server);
+        channel->connection = server_connect(server, channel->process);
         enter(channel, GRPC_CHANNEL_READY);
     }
 }

@@ -2,25 +2,35 @@
  * from a packet, which may be delayed like any other. */
 #include <assert.h>
 
-#include "tests/sim/cluster/net/transport.h"
+#include "tests/sim/cluster/net/tcp.h"
 #include "tests/sim/cluster/run/report.h"
-
-/* TCP_USER_TIMEOUT of a client, as in docs/design/connections.md. */
-#define UNACKNOWLEDGED_NS (2 * SECOND)
 
 static LIST_HEAD(, connection) connections; /* with an open endpoint */
 
-static struct endpoint *peer_of(const struct endpoint *end)
+struct connection *connections_first(void)
+{
+    return LIST_FIRST(&connections);
+}
+
+struct endpoint *endpoint_peer(const struct endpoint *end)
 {
     return &end->connection->ends[!end->side];
 }
 
+int64_t endpoint_transit_ns(const struct endpoint *from, size_t size)
+{
+    return connection_fault_blocks(from, CONNECTION_CUT)
+               ? NEVER
+               : network_transit_ns(from->process->machine,
+                                    endpoint_peer(from)->process->machine,
+                                    size);
+}
+
 static void transmit(const struct endpoint *from, struct packet *packet)
 {
-    int64_t ns = network_transit_ns(from->process->machine,
-                                    peer_of(from)->process->machine,
-                                    GRPC_SLICE_LENGTH(packet->message));
+    int64_t ns = endpoint_transit_ns(from, GRPC_SLICE_LENGTH(packet->message));
 
+    packet->transit_ns = ns;
     packet->arrives_ns = ns != NEVER ? now_ns() + ns : NEVER;
 }
 
@@ -37,6 +47,13 @@ static void set_timer(struct endpoint *from)
     }
 }
 
+void connection_resume(struct connection *connection)
+{
+    for (enum side side = CLIENT; side <= SERVER; side++) {
+        set_timer(&connection->ends[side]);
+    }
+}
+
 void connection_send(struct endpoint *from, struct packet *packet)
 {
     bool is_first = STAILQ_EMPTY(&from->sent);
@@ -47,6 +64,7 @@ void connection_send(struct endpoint *from, struct packet *packet)
         traffic->n_packets++;
         traffic->n_bytes += GRPC_SLICE_LENGTH(packet->message);
     }
+    connection_fault_note_packet(from);
     packet->sent_ns = now_ns();
     transmit(from, packet);
     STAILQ_INSERT_TAIL(&from->sent, packet, link);
@@ -76,16 +94,16 @@ static void drop_packets(struct endpoint *from, int64_t limit_ns)
 }
 
 /* What is on the wire still arrives, but nothing is sent again. */
-static void close_end(struct endpoint *end, const char *reason)
+void endpoint_close(struct endpoint *end, const char *reason)
 {
-    struct endpoint *peer = peer_of(end);
+    struct endpoint *peer = endpoint_peer(end);
 
     if (end->is_closed) {
         return;
     }
-    trace(TRACE_MESSAGES, "%s closes a connection %s %s: %s",
-          end->process->name, end->side == CLIENT ? "to" : "from",
-          peer->process->name, reason);
+    trace(TRACE_MESSAGES, "%s closes connection %u %s %s: %s",
+          end->process->name, end->connection->number,
+          end->side == CLIENT ? "to" : "from", peer->process->name, reason);
     end->is_closed = true;
     end->process->traffic->n_open--;
     if (peer->is_closed) {
@@ -99,12 +117,17 @@ static void close_end(struct endpoint *end, const char *reason)
     while (!TAILQ_EMPTY(&end->calls)) {
         call_fail(TAILQ_FIRST(&end->calls), reason);
     }
+    if (end->tcp != NULL) {
+        tcp_note_end(end->tcp);
+    }
+    thread_wake_all(&end->connection->changed);
 }
 
 static void retransmit(struct endpoint *from)
 {
     struct packet *packet;
 
+    from->n_retransmits++;
     STAILQ_FOREACH (packet, &from->sent, link) {
         if (packet->arrives_ns == NEVER) {
             transmit(from, packet);
@@ -115,43 +138,49 @@ static void retransmit(struct endpoint *from)
 static void on_timer(void *context)
 {
     struct endpoint *from = context;
-    struct endpoint *to = peer_of(from);
+    struct endpoint *to = endpoint_peer(from);
     struct packet *packet = STAILQ_FIRST(&from->sent);
 
     if (!to->process->machine->is_on && !from->is_closed) {
         packet->arrives_ns = NEVER;
     }
     if (packet->arrives_ns == NEVER) {
-        if (from->side == CLIENT &&
-            now_ns() - packet->sent_ns >= UNACKNOWLEDGED_NS) {
-            close_end(from, "Connection timed out");
+        if (now_ns() - packet->sent_ns >= from->timeout_ns) {
+            endpoint_close(from, "Connection timed out");
         }
         retransmit(from);
         set_timer(from);
         return;
     }
+    if (connection_fault_blocks(from, CONNECTION_STALL)) {
+        return; /* until connection_resume() */
+    }
     STAILQ_REMOVE_HEAD(&from->sent, link);
     set_timer(from);
-    if (packet->exchange == NULL || to->is_closed) {
+    if ((packet->exchange == NULL && !packet->has_message) || to->is_closed) {
         packet_free(packet);
-        close_end(to, "Socket closed");
+        endpoint_close(to, "Socket closed");
+    } else if (packet->exchange == NULL) {
+        tcp_deliver(to->tcp, packet);
     } else {
         call_receive(&packet->exchange->calls[to->side], packet);
     }
 }
 
 struct connection *connection_new(const struct process *client,
-                                  grpc_server *server)
+                                  const struct process *server)
 {
+    static unsigned n_connections;
     struct connection *connection = sim_alloc(sizeof *connection);
 
-    connection->server = server;
+    connection->number = ++n_connections;
     for (enum side side = CLIENT; side <= SERVER; side++) {
         struct endpoint *end = &connection->ends[side];
 
         end->connection = connection;
         end->side = side;
-        end->process = side == CLIENT ? client : server_process(server);
+        end->process = side == CLIENT ? client : server;
+        end->timeout_ns = NEVER;
         end->process->traffic->n_opened++;
         end->process->traffic->n_open++;
         end->timer = (struct timer){ .fire = on_timer, .context = end };
@@ -167,7 +196,7 @@ void connection_note_end_of_call(struct endpoint *end)
     if (end->side == SERVER) {
         server_check_shutdown(end->connection->server);
     } else if (end->connection->is_draining && TAILQ_EMPTY(&end->calls)) {
-        close_end(end, "Channel destroyed");
+        endpoint_close(end, "Channel destroyed");
     }
 }
 
@@ -180,7 +209,7 @@ void connections_close(const grpc_server *server)
 
     LIST_FOREACH (connection, &connections, link) {
         if (connection->server == server) {
-            close_end(&connection->ends[SERVER], "Server shutdown");
+            endpoint_close(&connection->ends[SERVER], "Server shutdown");
         }
     }
 }
@@ -205,10 +234,11 @@ void network_end_process(const struct process *process)
     LIST_FOREACH (connection, &connections, link) {
         for (enum side side = CLIENT; side <= SERVER; side++) {
             if (connection->ends[side].process == process) {
-                close_end(&connection->ends[side], "Process ended");
+                endpoint_close(&connection->ends[side], "Process ended");
             }
         }
     }
+    pollables_end_process(process);
 }
 
 unsigned network_reset(const struct process *process,
@@ -222,8 +252,9 @@ unsigned network_reset(const struct process *process,
             struct endpoint *end = &connection->ends[side];
 
             if (end->process == process && !end->is_closed &&
-                (other == NULL || peer_of(end)->process->machine == other)) {
-                close_end(end, "Connection reset by peer");
+                (other == NULL ||
+                 endpoint_peer(end)->process->machine == other)) {
+                endpoint_close(end, "Connection reset by peer");
                 n++;
             }
         }

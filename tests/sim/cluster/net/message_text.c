@@ -16,13 +16,12 @@
 static void print_message(FILE *file, const ProtobufCMessage *message);
 
 /* "/gabion.Meta/GetAttr" is described by rpc_meta_get_attr. */
-static const struct rpc_method *find_method(const grpc_call *call)
+static const struct rpc_method *find_method(const struct message *sent)
 {
-    char name[2 * sizeof call->exchange->method] = "rpc";
+    char name[2 * METHOD_SIZE] = "rpc";
     size_t n = strlen(name);
 
-    for (const char *c = call->exchange->method + strlen("/gabion.");
-         *c != '\0'; c++) {
+    for (const char *c = sent->method + strlen("/gabion."); *c != '\0'; c++) {
         if (isupper((unsigned char)*c)) {
             name[n++] = '_';
         }
@@ -30,7 +29,7 @@ static const struct rpc_method *find_method(const grpc_call *call)
             name[n++] = (char)tolower((unsigned char)*c);
         }
     }
-    return process_symbol(call->process, name);
+    return process_symbol(sent->from->process, name);
 }
 
 static size_t size_of(ProtobufCType type)
@@ -126,11 +125,12 @@ static void print_message(FILE *file, const ProtobufCMessage *message)
     (void)fputs(" }", file);
 }
 
-void trace_packet(const grpc_call *sender, const struct packet *packet)
+void message_trace(const struct message *sent)
 {
-    const struct exchange *exchange = sender->exchange;
+    const struct connection *connection = sent->from->connection;
     const struct rpc_method *method =
-        packet->has_message ? find_method(sender) : NULL;
+        sent->has_bytes ? find_method(sent) : NULL;
+    bool is_request = sent->from->side == CLIENT;
     ProtobufCMessage *message = NULL;
     char text[TEXT_MAX + 1] = "";
     FILE *file = fmemopen(text, TEXT_MAX, "w");
@@ -138,24 +138,23 @@ void trace_packet(const grpc_call *sender, const struct packet *packet)
     assert(file != NULL);
     if (method != NULL && method->request_type != NULL) {
         message = protobuf_c_message_unpack(
-            sender->side == CLIENT ? method->request_type : method->reply_type,
-            NULL, GRPC_SLICE_LENGTH(packet->message),
-            GRPC_SLICE_START_PTR(packet->message));
+            is_request ? method->request_type : method->reply_type, NULL,
+            GRPC_SLICE_LENGTH(sent->bytes), GRPC_SLICE_START_PTR(sent->bytes));
     }
     if (message != NULL) {
         print_message(file, message);
         protobuf_c_message_free_unpacked(message, NULL);
-    } else if (packet->status != GRPC_STATUS_OK) {
-        (void)fprintf(file, "status %d %.*s", (int)packet->status,
-                      (int)GRPC_SLICE_LENGTH(packet->details),
-                      GRPC_SLICE_START_PTR(packet->details));
+    } else if (sent->status != GRPC_STATUS_OK) {
+        (void)fprintf(file, "status %d %.*s", sent->status,
+                      (int)GRPC_SLICE_LENGTH(sent->details),
+                      GRPC_SLICE_START_PTR(sent->details));
     } else {
-        (void)fprintf(file, "<%zu bytes>", GRPC_SLICE_LENGTH(packet->message));
+        (void)fprintf(file, "<%zu bytes>", GRPC_SLICE_LENGTH(sent->bytes));
     }
     (void)fclose(file);
-    trace(TRACE_MESSAGES, "#%" PRIu64 " %s %s %s %s %s", exchange->number,
-          exchange->calls[CLIENT].process->name,
-          sender->side == CLIENT ? "->" : "<-",
-          exchange->calls[SERVER].process->name,
-          exchange->method + strlen("/gabion."), text);
+    trace(TRACE_MESSAGES, "%s#%" PRIu64 " %s %s %s %s %s",
+          connection->kind == CONNECTION_EXPRESS ? "express" : "", sent->number,
+          connection->ends[CLIENT].process->name, is_request ? "->" : "<-",
+          connection->ends[SERVER].process->name,
+          sent->method + strlen("/gabion."), text);
 }

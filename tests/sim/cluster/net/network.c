@@ -8,6 +8,17 @@ static struct rng rng;
 static int64_t latency_ns; /* 0: not chosen yet */
 static int64_t bytes_per_us;
 
+bool network_has_express(void)
+{
+    /* In a quarter of these seeds the machines are too far apart to use any. */
+    return choose_flag("net.express", 65);
+}
+
+bool network_encrypts_express(void)
+{
+    return choose_flag("net.express_keys", 75);
+}
+
 void network_add_fault(struct link_fault *fault)
 {
     LIST_INSERT_HEAD(&faults, fault, link);

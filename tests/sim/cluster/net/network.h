@@ -2,9 +2,12 @@
  * each direction keeps its order, and what cannot pass is sent again. */
 #pragma once
 
+#include <poll.h>
+#include <sys/stat.h>
+
 #include "tests/sim/cluster/os/process.h"
 
-/* Descriptors from here on are sockets. */
+/* Descriptors from here on are sockets, epoll sets and eventfds. */
 #define SOCKET_FD_MIN 1000000
 
 /* A fault of the packets in one direction. A machine always reaches itself. */
@@ -35,13 +38,87 @@ typedef void request_observer(const struct machine *from,
                               size_t size);
 void network_observe(request_observer *observe);
 
-/* For process.c: close its connections and ports. */
+/* Whether the nodes of this run offer express connections, and whether those
+ * are encrypted as in a cluster with TLS. */
+bool network_has_express(void);
+bool network_encrypts_express(void);
+
+/* ---------------------------------------------- faults of single connections
+ */
+
+#define CONNECTION_TEXT_SIZE 80u
+
+/* It lasts until the run ends. */
+struct connection;
+
+enum connection_kind {
+    CONNECTION_BARE = 0, /* of a socket that has sent no message */
+    CONNECTION_GRPC = 1 << 0,
+    CONNECTION_EXPRESS = 1 << 1,
+};
+
+enum connection_fault_kind {
+    /* Its packets are lost, as when a firewall has dropped its state. TCP's
+     * timeouts detect that. */
+    CONNECTION_CUT,
+
+    /* Its packets are acknowledged but not delivered, as by a proxy that hangs.
+     * TCP detects nothing. */
+    CONNECTION_STALL,
+
+    /* One bit of an express connection is flipped, in the header of a record,
+     * which has its size, or after that. */
+    CONNECTION_FLIP_HEADER,
+    CONNECTION_FLIP_BODY,
+};
+
+/* A random connection between the process and another machine that is in use,
+ * has no fault, and is of one of the `kinds`. Returns NULL if there is none, or
+ * if `process` is NULL. */
+struct connection *connection_pick(const struct process *process,
+                                   unsigned kinds,
+                                   struct rng *rng);
+
+/* Wait for the next packet in one or both directions, and begin the fault with
+ * it. Returns false, and leaves no fault, if none is sent until `until_ns`. */
+bool connection_add_fault(struct connection *connection,
+                          enum connection_fault_kind kind,
+                          int64_t until_ns,
+                          struct rng *rng);
+
+/* A fault that is not removed outlasts the connection. */
+void connection_remove_fault(struct connection *connection);
+
+/* Name a connection that has a fault, with its client first. */
+void connection_describe(const struct connection *connection,
+                         char ret_text[CONNECTION_TEXT_SIZE]);
+
+/* Returns whether its client has closed it by then. */
+bool connection_await_close(struct connection *connection, int64_t until_ns);
+
+/* -------------------------------------------------- for os/, disk/ and image/
+ */
+
+/* Close its connections and ports. */
 void network_end_process(const struct process *process);
 
-/* close(2) of a socket. */
+/* close(2), fstat(2) and poll(2) of descriptors from SOCKET_FD_MIN on. */
 int socket_close(int fd);
+int socket_fstat(int fd, struct stat64 *ret_status);
+int sockets_poll(struct pollfd *fds, nfds_t n, int ms);
 
-/* For net/: how long a packet that is sent now takes, or NEVER. */
+/* A frame is about to be sent on an express connection. `message` may be NULL.
+ */
+struct grpc_byte_buffer;
+void network_note_express(int fd,
+                          int status,
+                          const char *text,
+                          const struct grpc_byte_buffer *message);
+
+/* ------------------------------------------------------------- only for net/
+ */
+
+/* How long a packet that is sent now takes, or NEVER. */
 int64_t network_transit_ns(const struct machine *from,
                            const struct machine *to,
                            size_t size);

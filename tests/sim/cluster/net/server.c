@@ -5,8 +5,11 @@
 
 #include <grpc/grpc_security.h>
 
-#include "tests/sim/cluster/net/transport.h"
+#include "tests/sim/cluster/net/tcp.h"
 #include "tests/sim/cluster/run/report.h"
+
+/* TCP_USER_TIMEOUT of a client, as in docs/design/connections.md. */
+#define UNACKNOWLEDGED_NS (2 * SECOND)
 
 /* All pointers are borrowed. */
 struct request {
@@ -31,6 +34,7 @@ struct method {
 struct grpc_server {
     const struct process *process; /* borrowed */
     int port;
+    struct listener *listener; /* owned: from its port until it stops */
     enum {
         SERVER_NEW,
         SERVER_STARTED,
@@ -64,6 +68,28 @@ grpc_server *server_at(const struct machine *machine, int port)
 const struct process *server_process(const grpc_server *server)
 {
     return server->process;
+}
+
+struct listener *server_listener(const grpc_server *server)
+{
+    return server->listener;
+}
+
+int server_port(const grpc_server *server)
+{
+    return server->port;
+}
+
+struct connection *server_connect(grpc_server *server,
+                                  const struct process *client)
+{
+    struct connection *connection = connection_new(client, server->process);
+
+    connection->kind = CONNECTION_GRPC;
+    connection->server = server;
+    connection->ends[CLIENT].timeout_ns = UNACKNOWLEDGED_NS;
+    listener_announce(server->listener, client->machine);
+    return connection;
 }
 
 bool server_is_responsive(const grpc_server *server)
@@ -271,12 +297,14 @@ int grpc_server_add_http2_port(grpc_server *server,
     assert(machine_at(addr) == server->process->machine);
     assert(server_at(server->process->machine, port) == NULL);
     server->port = port;
+    server->listener = listener_new(port);
     return port;
 }
 
 void grpc_server_start(grpc_server *server)
 {
     server->state = SERVER_STARTED;
+    listener_start(server->listener);
 }
 
 void server_check_shutdown(grpc_server *server)
@@ -295,6 +323,8 @@ void grpc_server_shutdown_and_notify(grpc_server *server,
 {
     queue_expect(cq);
     server->state = SERVER_STOPPING;
+    listener_stop(server->listener);
+    server->listener = NULL;
     server->stopped_cq = cq;
     server->stopped_tag = tag;
     for (struct method *m = server->methods; m != NULL; m = m->next) {

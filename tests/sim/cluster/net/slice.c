@@ -65,6 +65,14 @@ grpc_slice grpc_slice_from_static_string(const char *source)
     return grpc_slice_from_static_buffer(source, strlen(source));
 }
 
+grpc_slice grpc_slice_sub_no_ref(grpc_slice s, size_t begin, size_t end)
+{
+    assert(s.refcount != NULL && begin <= end && end <= GRPC_SLICE_LENGTH(s));
+    s.data.refcounted.bytes += begin;
+    s.data.refcounted.length = end - begin;
+    return s;
+}
+
 grpc_slice slice_copy(grpc_slice slice)
 {
     size_t length = GRPC_SLICE_LENGTH(slice);

@@ -1,5 +1,5 @@
-/* The bare TCP sockets with which the product examines a path. They only send,
- * and ask whether the one packet in flight has been acknowledged. */
+/* The calls of the C library on TCP sockets, none of which blocks. Lower
+ * descriptors are the socket between the processes of an upgrade. */
 #include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
@@ -12,97 +12,79 @@
 #include <sys/socket.h>
 
 #include "tests/sim/cluster/mount/hooks.h"
-#include "tests/sim/cluster/net/transport.h"
+#include "tests/sim/cluster/net/tcp.h"
 #include "tests/sim/cluster/os/replace.h"
-
-#define SOCKETS_MAX 65536
-
-struct socket {
-    const struct process *process; /* borrowed; NULL: it is closed */
-    const struct machine *target;  /* borrowed */
-    int port;
-    struct tcp_info info;
-    size_t size; /* of the packet in flight; 0: there is none */
-    int64_t sent_ns;
-    int64_t round_trip_ns; /* NEVER: the packet is lost */
-};
 
 REPLACE(socket);
 REPLACE(setsockopt);
 REPLACE(getsockopt);
 REPLACE(connect);
+REPLACE(shutdown);
 REPLACE(send);
+REPLACE(sendmsg);
+REPLACE(recv);
 REPLACE(ioctl);
 REPLACE(getaddrinfo);
 REPLACE(getifaddrs);
 
-static struct socket sockets[SOCKETS_MAX];
-
-static struct socket *find(int fd)
+static struct tcp *find(int fd)
 {
-    assert(fd >= SOCKET_FD_MIN && fd < SOCKET_FD_MIN + SOCKETS_MAX);
-    assert(sockets[fd - SOCKET_FD_MIN].process == process_self());
-    return &sockets[fd - SOCKET_FD_MIN];
+    return pollable_get(fd, &tcp_type);
 }
 
-static void transmit(struct socket *socket, size_t size)
+static ssize_t finish(ssize_t rc, enum point point)
 {
-    socket->size = size;
-    socket->sent_ns = now_ns();
-    socket->round_trip_ns =
-        network_round_trip_ns(socket->process->machine, socket->target, size);
-}
-
-static void catch_up(struct socket *socket)
-{
-    int64_t waited_ns = now_ns() - socket->sent_ns;
-
-    if (socket->size > 0 && waited_ns >= socket->round_trip_ns) {
-        socket->size = 0;
-        socket->info.tcpi_rtt = (uint32_t)(socket->round_trip_ns / MICROSECOND);
-        socket->info.tcpi_state =
-            server_at(socket->target, socket->port) != NULL ? TCP_ESTABLISHED
-                                                            : TCP_CLOSE;
-    } else if (socket->round_trip_ns == NEVER && waited_ns >= RETRANSMIT_NS) {
-        socket->info.tcpi_total_retrans++;
-        transmit(socket, socket->size);
+    thread_point(point);
+    if (rc < 0) {
+        errno = (int)-rc;
+        return -1;
     }
+    return rc;
 }
 
 int sim_socket(int domain, int type, int protocol)
 {
-    int i = 0;
-
     assert(domain == AF_INET && (type & SOCK_NONBLOCK) != 0 && protocol == 0);
-    while (sockets[i].process != NULL && sockets[i].process->is_alive) {
-        i++;
-        assert(i < SOCKETS_MAX);
-    }
-    sockets[i] = (struct socket){ .process = process_self() };
-    return SOCKET_FD_MIN + i;
+    return tcp_new(process_self())->pollable.fd;
 }
 
-int socket_close(int fd)
-{
-    find(fd)->process = NULL;
-    return 0;
-}
-
+/* Other options have no effect. */
 int sim_setsockopt(int fd, int level, int name, const void *value, socklen_t n)
 {
-    (void)find(fd), (void)level, (void)name, (void)value, (void)n;
+    int number = n == sizeof number ? *(const int *)value : 0;
+    struct tcp *tcp;
+
+    if (level == IPPROTO_TCP && name == TCP_DEFER_ACCEPT) {
+        listener_defer(fd, number > 0);
+        return 0;
+    }
+    tcp = find(fd);
+    if (level == IPPROTO_TCP && name == TCP_USER_TIMEOUT) {
+        tcp->timeout_ns = number > 0 ? number * MILLISECOND : NEVER;
+    } else if (level == IPPROTO_TCP && name == TCP_KEEPIDLE) {
+        tcp->idle_ns = number * SECOND;
+    } else if (level == SOL_SOCKET && name == SO_KEEPALIVE) {
+        tcp->keeps_alive = number != 0;
+    }
+    tcp_apply_options(tcp);
     return 0;
 }
 
 int sim_getsockopt(int fd, int level, int name, void *ret_value, socklen_t *n)
 {
+    const struct tcp *tcp;
+
     if (fd < SOCKET_FD_MIN) {
         errno = ENOTSOCK;
         return -1;
     }
     assert(level == IPPROTO_TCP && name == TCP_INFO);
-    catch_up(find(fd));
-    *(struct tcp_info *)ret_value = find(fd)->info;
+    tcp = find(fd);
+    *(struct tcp_info *)ret_value = (struct tcp_info){
+        .tcpi_state = (uint8_t)tcp->state,
+        .tcpi_rtt = (uint32_t)(tcp->round_trip_ns / MICROSECOND),
+        .tcpi_total_retrans = tcp->end != NULL ? tcp->end->n_retransmits : 0,
+    };
     *n = sizeof(struct tcp_info);
     return 0;
 }
@@ -110,25 +92,57 @@ int sim_getsockopt(int fd, int level, int name, void *ret_value, socklen_t *n)
 int sim_connect(int fd, __CONST_SOCKADDR_ARG any, socklen_t size)
 {
     const struct sockaddr_in *address = any.__sockaddr_in__;
-    struct socket *socket = find(fd);
+    struct tcp *tcp = find(fd);
 
-    assert(size == sizeof *address);
-    socket->target = machine_at(inet_ntoa(address->sin_addr));
-    socket->port = ntohs(address->sin_port);
-    socket->info.tcpi_state = TCP_SYN_SENT;
-    transmit(socket, 1);
+    assert(size >= sizeof *address);
+    tcp->target = machine_at(inet_ntoa(address->sin_addr));
+    tcp->port = ntohs(address->sin_port);
+    tcp_connect(tcp);
     errno = EINPROGRESS;
     return -1;
 }
 
+int sim_shutdown(int fd, int how)
+{
+    assert(how == SHUT_RDWR);
+    thread_point(POINT_LOCK);
+    tcp_shut_down(find(fd));
+    return (int)finish(0, POINT_LOCK);
+}
+
+static ssize_t send_parts(int fd, const struct iovec *parts, size_t n_parts)
+{
+    /* Raft's heartbeats would use up the points at which to stop. */
+    enum point point = find(fd)->is_stream ? POINT_LOCK : POINT_SEND;
+
+    thread_point(point);
+    return finish(tcp_send(find(fd), parts, n_parts), point);
+}
+
 ssize_t sim_send(int fd, const void *bytes, size_t size, int flags)
 {
-    (void)flags;
     if (fd < SOCKET_FD_MIN) {
         return fusefs_send(bytes, size);
     }
-    transmit(find(fd), size);
-    return (ssize_t)size;
+    assert((flags & MSG_NOSIGNAL) != 0);
+    return send_parts(fd, &(struct iovec){ (void *)(uintptr_t)bytes, size }, 1);
+}
+
+ssize_t sim_sendmsg(int fd, const struct msghdr *message, int flags)
+{
+    assert((flags & MSG_NOSIGNAL) != 0 && message->msg_controllen == 0);
+    return send_parts(fd, message->msg_iov, message->msg_iovlen);
+}
+
+ssize_t sim_recv(int fd, void *ret_bytes, size_t size, int flags)
+{
+    if (fd < SOCKET_FD_MIN) {
+        assert(fd >= 0 && flags == 0);
+        return fusefs_receive(ret_bytes, size);
+    }
+    return finish(
+        tcp_receive(find(fd), ret_bytes, size, (flags & MSG_PEEK) != 0),
+        POINT_LOCK);
 }
 
 int sim_ioctl(int fd, unsigned long request, ...)
@@ -141,7 +155,8 @@ int sim_ioctl(int fd, unsigned long request, ...)
     }
     assert(request == SIOCOUTQ || request == SIOCOUTQNSD);
     va_start(args, request);
-    *va_arg(args, int *) = request == SIOCOUTQ ? (int)find(fd)->size : 0;
+    *va_arg(args, int *) =
+        request == SIOCOUTQ ? (int)tcp_count_unacknowledged(find(fd)) : 0;
     va_end(args);
     return 0;
 }

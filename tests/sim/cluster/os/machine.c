@@ -10,6 +10,7 @@
 
 #include "tests/sim/cluster/disk/hooks.h"
 #include "tests/sim/cluster/mount/hooks.h"
+#include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/os/process.h"
 #include "tests/sim/cluster/os/replace.h"
 #include "tests/sim/cluster/run/report.h"
@@ -31,8 +32,10 @@ REPLACE(localtime_r);
 REPLACE(nanosleep);
 REPLACE(usleep);
 REPLACE(sleep);
-REPLACE(poll);
 REPLACE(sched_yield);
+
+/* The C library's declaration wrongly marks the array as write-only. */
+int sim_poll(struct pollfd *fds, nfds_t n, int ms) __asm__("__wrap_poll");
 
 static struct machine *machines[MACHINES_MAX]; /* by number */
 static unsigned n_machines;
@@ -156,6 +159,9 @@ unsigned sim_sleep(unsigned seconds)
 
 int sim_poll(struct pollfd *fds, nfds_t n, int ms)
 {
+    if (n > 0 && fds[0].fd >= SOCKET_FD_MIN) {
+        return sockets_poll(fds, n, ms);
+    }
     assert(n <= 1 && ms >= 0);
     if (n == 1) {
         return fusefs_poll(fds, ms);

@@ -55,6 +55,7 @@ void patterns_fix_choices(void)
         { "cpu.stall_us", 1 },
         { "disk.rotational", 0 },
         { "disk.latency_us", 30 },
+        { "net.express", 0 },
         { "net.latency_us", 20 },
         { "net.mb_per_s", 2000 },
         { "kernel.readahead_pages", 256 },

@@ -1,0 +1,121 @@
+/* Faults of one connection of a node, while the other connections between the
+ * same machines work. As for a link, the event is one of the node's machine. */
+#include <sys/param.h>
+
+#include "tests/sim/cluster/admin/faults.h"
+#include "tests/sim/cluster/net/network.h"
+
+/* A fault is abandoned if it meets no packet within this time. */
+#define PACKET_WAIT_NS SECOND
+
+/* A permanent fault counts until the client has closed the connection, but no
+ * longer than this. docs/design/connections.md promises 4 s. */
+#define DETECTION_NS (10 * SECOND)
+
+#define ANY_CONNECTION (CONNECTION_GRPC | CONNECTION_EXPRESS)
+
+struct plan {
+    const char *what;
+    enum connection_fault_kind kind;
+    unsigned connections; /* a set of connection_kind */
+    bool is_permanent;
+};
+
+static bool inject(struct plan plan, struct rng *rng)
+{
+    const struct sim_node *node = fault_pick_node(rng);
+    const struct machine *machine = node->machine;
+    struct connection *connection =
+        connection_pick(node->process, plan.connections, rng);
+    char name[CONNECTION_TEXT_SIZE];
+
+    if (connection == NULL ||
+        !connection_add_fault(connection, plan.kind,
+                              now_ns() + MIN(PACKET_WAIT_NS, actions_left_ns()),
+                              rng)) {
+        return false;
+    }
+    connection_describe(connection, name);
+    trace(TRACE_STEPS, "fault: %s of %s", plan.what, name);
+    if (plan.is_permanent) {
+        struct event *event = event_begin(EVENT_NETWORK, machine);
+        bool is_closed =
+            connection_await_close(connection, now_ns() + DETECTION_NS);
+
+        event_end(event);
+        trace(TRACE_STEPS, "fault ends: %s of %s, which %s", plan.what, name,
+              is_closed ? "is closed" : "stays open");
+    } else {
+        fault_last(EVENT_NETWORK, machine, rng);
+        connection_remove_fault(connection);
+        trace(TRACE_STEPS, "fault ends: %s of %s", plan.what, name);
+    }
+    return true;
+}
+
+static bool cut(struct rng *rng)
+{
+    return inject((struct plan){ "cut", CONNECTION_CUT, ANY_CONNECTION, false },
+                  rng);
+}
+
+static bool cut_permanently(struct rng *rng)
+{
+    return inject(
+        (struct plan){ "permanent cut", CONNECTION_CUT, ANY_CONNECTION, true },
+        rng);
+}
+
+static bool stall(struct rng *rng)
+{
+    return inject(
+        (struct plan){ "stall", CONNECTION_STALL, ANY_CONNECTION, false }, rng);
+}
+
+static bool hang_grpc(struct rng *rng)
+{
+    return inject((struct plan){ "permanent stall", CONNECTION_STALL,
+                                 CONNECTION_GRPC, true },
+                  rng);
+}
+
+static bool hang_express(struct rng *rng)
+{
+    return inject((struct plan){ "permanent stall", CONNECTION_STALL,
+                                 CONNECTION_EXPRESS, true },
+                  rng);
+}
+
+/* Without encryption nothing would detect the damage, but the product allows
+ * plain text only within one machine. */
+static bool flip(const char *what,
+                 enum connection_fault_kind kind,
+                 struct rng *rng)
+{
+    return network_encrypts_express() &&
+           inject((struct plan){ what, kind, CONNECTION_EXPRESS, true }, rng);
+}
+
+static bool flip_body(struct rng *rng)
+{
+    return flip("flipped bit in a body", CONNECTION_FLIP_BODY, rng);
+}
+
+static bool flip_header(struct rng *rng)
+{
+    return flip("flipped bit in a header", CONNECTION_FLIP_HEADER, rng);
+}
+
+/* No seed chooses the last two by itself. The product does not notice an
+ * express connection that makes no progress while TCP acknowledges its packets,
+ * so either can cut off a follower permanently. */
+const struct action connection_faults[] = {
+    { "fault.connection_cut", 60, 60, cut },
+    { "fault.connection_lost", 60, 40, cut_permanently },
+    { "fault.connection_stall", 60, 100, stall },
+    { "fault.grpc_hang", 60, 40, hang_grpc },
+    { "fault.express_flip", 60, 60, flip_body },
+    { "fault.express_flip_header", 0, 60, flip_header },
+    { "fault.express_hang", 0, 40, hang_express },
+    { 0 },
+};
