@@ -16,4 +16,5 @@ ctl_sources += files(
   'server_state.c',
   'server_tasks.c',
   'server_welcome.c',
+  'takeover.c',
 )

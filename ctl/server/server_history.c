@@ -11,6 +11,7 @@
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_programs.h"
 #include "ctl/server/server_state.h"
+#include "ctl/server/takeover.h"
 
 #define NAME      "takeovers"
 #define MARKER    "taking-over"
@@ -70,17 +71,10 @@ static void advance(struct server_disks *disks, const char *history)
     struct errmsg why = { "" };
 
     assert(starts_with(history, disks->history)); /* P2 */
-    if (path != NULL && strcmp(history, disks->history) != 0 &&
-        node_files_put(path, history, &why) != 0) {
+    if (path != NULL && node_files_put(path, history, &why) != 0) {
         (void)fprintf(stderr, "warning: %s\n", why.text);
     }
     disks->history = history;
-}
-
-static bool is_current(const struct server_disks *disks,
-                       const struct server_disk *disk)
-{
-    return disk->history != NULL && strcmp(disk->history, disks->history) == 0;
 }
 
 static int run_step(struct server_disks *disks,
@@ -95,8 +89,6 @@ static int run_step(struct server_disks *disks,
     assert(disk->state == DISK_OPEN);
     return server_programs_run_tool(words, -1, msg);
 }
-
-/* ---------------------------------------------------------------- takeover */
 
 int server_history_begin_takeover(struct server_disks *disks,
                                   const struct server_disk *disk,
@@ -115,44 +107,134 @@ int server_history_begin_takeover(struct server_disks *disks,
                           msg);
 }
 
-/* Perform a takeover if one is decided. Each step can be repeated. */
-static int finish_takeover(struct server_disks *disks,
-                           struct server_disk *disk,
-                           struct errmsg *msg)
-{
-    const char *marker = server_files_path(disks, disk->path, MARKER);
-    const char *history;
-    uint64_t number;
-    int rc;
+/* ------------------------------------------------------------------- steps */
 
-    if (access(marker, F_OK) != 0) {
-        return errno == ENOENT ? 0 : server_files_describe(-errno, marker, msg);
+static int put_history(struct server_disks *disks,
+                       struct server_disk *disk,
+                       const char *history,
+                       struct errmsg *msg)
+{
+    int rc = node_files_put(server_files_path(disks, disk->path, NAME), history,
+                            msg);
+
+    assert(starts_with(history, disk->history)); /* P2 */
+    if (rc == 0) {
+        disk->history = history;
     }
+    return rc;
+}
+
+static int append_line(struct server_disks *disks,
+                       struct server_disk *disk,
+                       struct errmsg *msg)
+{
+    uint64_t number;
+
     if (getrandom(&number, sizeof number, 0) < 0) {
         return server_files_describe(-errno, "getrandom", msg);
     }
-    history = arena_printf(&disks->arena, "%s%016" PRIx64 " %016" PRIx64 "\n",
-                           disk->history, disks->cluster, number);
-    rc = run_step(disks, disk, "take-over", msg);
-    if (rc == 0) {
-        rc = node_files_put(server_files_path(disks, disk->path, NAME), history,
-                            msg);
+    return put_history(disks, disk,
+                       arena_printf(&disks->arena,
+                                    "%s%016" PRIx64 " %016" PRIx64 "\n",
+                                    disk->history, disks->cluster, number),
+                       msg);
+}
+
+static int refuse(struct server_disks *disks,
+                  const struct server_disk *disk,
+                  struct errmsg *msg)
+{
+    const char *memory = server_state_path(disks, NAME);
+
+    errmsg_set(msg,
+               "%s is outdated, because the other disk has continued "
+               "without it: mount that one. To give up all changes since "
+               "then instead, remove %s and restart",
+               disk->path, memory != NULL ? memory : "that disk");
+    return -ESTALE;
+}
+
+/* After an error, the caller leaves the disk out. */
+static int perform(struct server_disks *disks,
+                   struct server_disk *disk,
+                   enum takeover_action action,
+                   struct errmsg *msg)
+{
+    const char *marker = server_files_path(disks, disk->path, MARKER);
+
+    assert((disk->state == DISK_OPEN) == (action != TAKEOVER_RELEASE));
+    switch (action) {
+    case TAKEOVER_RELEASE:
+        server_disks_release(disks, disk);
+        return 0;
+    case TAKEOVER_REFUSE:
+        return refuse(disks, disk, msg);
+    case TAKEOVER_REMEMBER:
+        advance(disks, disk->history);
+        return 0;
+    case TAKEOVER_RECOVER: /* an unreadable marker is no decision */
+        return access(marker, F_OK) == 0
+                   ? run_step(disks, disk, "take-over", msg)
+                   : server_files_describe(-errno, marker, msg);
+    case TAKEOVER_APPEND:
+        return append_line(disks, disk, msg);
+    case TAKEOVER_UNMARK:
+        return server_files_remove(marker, msg);
+    case TAKEOVER_RETIRE:
+        return run_step(disks, disk, "retire-metadata", msg);
+    default:
+        assert(action == TAKEOVER_COPY);
+        return put_history(disks, disk, disks->history, msg);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    disk->history = history;
-    advance(disks, history);
-    return server_files_remove(marker, msg);
 }
 
 /* --------------------------------------------------------------- admission */
 
+/* Bring `list`, which is by the index of the disk, up to date. */
+static struct takeover_view observe(const struct server_disks *disks,
+                                    struct takeover_disk *list)
+{
+    static const enum takeover_presence presences[] = {
+        [DISK_ABSENT] = TAKEOVER_ABSENT,
+        [DISK_OPEN] = TAKEOVER_ARRIVING,
+        [DISK_ACTIVE] = TAKEOVER_RUNNING,
+        [DISK_SUSPECT] = TAKEOVER_SUSPECT,
+    };
+
+    for (size_t i = 0; i < disks->n; i++) {
+        const struct server_disk *disk = &disks->list[i];
+
+        list[i].history = disk->history;
+        list[i].presence =
+            disk->history != NULL ? presences[disk->state] : TAKEOVER_ABSENT;
+        list[i].has_marker &= (list[i].done & 1u << TAKEOVER_UNMARK) == 0;
+    }
+    return (struct takeover_view){ disks->history, list, disks->n };
+}
+
+/* The file that has the newest history so far; NULL: there is none. */
+static const char *find_source(struct server_disks *disks,
+                               const struct takeover_view *view,
+                               const char **ret_newest)
+{
+    size_t index;
+
+    (void)takeover_find_newest(view, &index);
+    if (index == disks->n) {
+        *ret_newest = disks->history;
+        return server_state_path(disks, NAME);
+    }
+    *ret_newest = disks->list[index].history;
+    return server_files_path(disks, disks->list[index].path, NAME);
+}
+
 /* A disk without the file counts as outdated, unless no history is known. */
 static const char *advise_on_damage(struct server_disks *disks,
-                                    const char *newest,
-                                    const char *source)
+                                    const struct takeover_view *view)
 {
+    const char *newest;
+    const char *source = find_source(disks, view, &newest);
+
     if (newest[0] == '\0' || source == NULL) {
         return "Remove it, restart with only the disk that worked last, and "
                "run 'gabion disk detach' on the other before you mount that";
@@ -163,99 +245,66 @@ static const char *advise_on_damage(struct server_disks *disks,
                         source);
 }
 
-/* Read the histories of the OPEN disks, and adopt the newest. Errors: -EEXIST
- */
-static int compare(struct server_disks *disks, struct errmsg *msg)
+/* Read the files of the OPEN disks that have nodes, or leave them out. */
+static void read_disks(struct server_disks *disks,
+                       struct takeover_disk *list,
+                       struct errmsg *msg)
 {
-    const char *source = server_state_path(disks, NAME);
-    const char *newest = disks->history;
-
     for (size_t i = 0; i < disks->n; i++) {
         struct server_disk *disk = &disks->list[i];
-        const char *path = server_files_path(disks, disk->path, NAME);
+        struct takeover_view view;
 
         if (disk->state != DISK_OPEN || disk->node == 0) {
             continue;
         }
-        if (load(disks, path, advise_on_damage(disks, newest, source),
-                 &disk->history, msg) != 0) {
+        view = observe(disks, list);
+        if (load(disks, server_files_path(disks, disk->path, NAME),
+                 advise_on_damage(disks, &view), &disk->history, msg) != 0) {
             server_disks_leave_out(disks, disk, msg);
-        } else if (starts_with(disk->history, newest)) {
-            newest = disk->history;
-            source = path;
-        } else if (!starts_with(newest, disk->history)) {
-            errmsg_set(msg,
-                       "%s contradicts %s: each of two disks has continued "
-                       "without the other. Leave one out, and save its files "
-                       "with 'gabion extract'",
-                       path, source != NULL ? source : "the running disks");
-            return -EEXIST;
+        } else {
+            list[i].has_marker = !server_files_is_missing(
+                server_files_path(disks, disk->path, MARKER));
         }
     }
-    advance(disks, newest);
-    return 0;
 }
 
-/* An outdated disk gives up its replicas before it gets the newest history, and
- * only while a disk is present from which it can get new ones. */
-static int catch_up(struct server_disks *disks,
-                    struct server_disk *disk,
-                    struct errmsg *msg)
+static int report_conflict(struct server_disks *disks,
+                           const struct takeover_view *view,
+                           const struct server_disk *disk,
+                           struct errmsg *msg)
 {
-    const char *memory = server_state_path(disks, NAME);
-    bool has_source = false;
-    int rc;
+    const char *newest;
+    const char *source = find_source(disks, view, &newest);
 
-    for (size_t i = 0; i < disks->n; i++) {
-        has_source |= disks->list[i].state != DISK_SUSPECT &&
-                      is_current(disks, &disks->list[i]);
-    }
-    if (!has_source) {
-        errmsg_set(msg,
-                   "%s is outdated, because the other disk has continued "
-                   "without it: mount that one. To give up all changes since "
-                   "then instead, remove %s and restart",
-                   disk->path, memory != NULL ? memory : "that disk");
-        return -ESTALE;
-    }
-    rc = run_step(disks, disk, "retire-metadata", msg);
-    if (rc == 0) {
-        rc = server_files_remove(server_files_path(disks, disk->path, MARKER),
-                                 msg);
-    }
-    if (rc == 0) {
-        rc = node_files_put(server_files_path(disks, disk->path, NAME),
-                            disks->history, msg);
-    }
-    if (rc == 0) {
-        disk->history = disks->history;
-    }
-    return rc;
+    errmsg_set(msg,
+               "%s contradicts %s: each of two disks has continued "
+               "without the other. Leave one out, and save its files "
+               "with 'gabion extract'",
+               server_files_path(disks, disk->path, NAME),
+               source != NULL ? source : "the running disks");
+    return -EEXIST;
 }
 
 int server_history_admit(struct server_disks *disks, struct errmsg *msg)
 {
-    int rc = compare(disks, msg);
+    struct takeover_disk list[HOST_DISKS_MAX] = { 0 };
 
-    for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        struct server_disk *disk = &disks->list[i];
+    assert(disks->history != NULL);
+    read_disks(disks, list, msg);
+    for (;;) {
+        const struct takeover_view view = observe(disks, list);
+        const struct takeover_step step = takeover_next(&view);
+        struct server_disk *disk = &disks->list[step.disk_index];
 
-        if (disk->state == DISK_OPEN && is_current(disks, disk) &&
-            finish_takeover(disks, disk, msg) != 0) {
+        if (step.action == TAKEOVER_ADMIT) {
+            return 0;
+        }
+        if (step.action == TAKEOVER_CONFLICT) {
+            return report_conflict(disks, &view, disk, msg);
+        }
+        if (perform(disks, disk, step.action, msg) != 0) {
             server_disks_leave_out(disks, disk, msg);
         }
+        list[step.disk_index].done |= 1u << step.action;
     }
-    for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        struct server_disk *disk = &disks->list[i];
-
-        if (disk->node == 0 || is_current(disks, disk)) {
-            continue;
-        }
-        if (disk->state != DISK_OPEN) {
-            server_disks_release(disks, disk);
-        } else if (catch_up(disks, disk, msg) != 0) {
-            server_disks_leave_out(disks, disk, msg);
-        }
-    }
-    return rc;
 }
