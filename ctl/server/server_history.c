@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cli/node_files.h"
+#include "common/fd_io.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_programs.h"
 #include "ctl/server/server_state.h"
@@ -169,6 +170,8 @@ static int perform(struct server_disks *disks,
         return 0;
     case TAKEOVER_REFUSE:
         return refuse(disks, disk, msg);
+    case TAKEOVER_SYNC:
+        return server_files_describe(fd_sync_parent(marker), disk->path, msg);
     case TAKEOVER_REMEMBER:
         advance(disks, disk->history);
         return 0;

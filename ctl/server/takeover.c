@@ -91,6 +91,14 @@ struct takeover_step takeover_next(const struct takeover_view *view)
     if (diverged < view->n_disks) {
         return (struct takeover_step){ TAKEOVER_CONFLICT, diverged };
     }
+    /* A server that was killed may have left a change that is not durable. A
+     * power cut must not undo it after later steps have relied on it. */
+    for (size_t i = 0; i < view->n_disks; i++) {
+        if (disks[i].presence == TAKEOVER_ARRIVING &&
+            !has_done(&disks[i], TAKEOVER_SYNC)) {
+            return (struct takeover_step){ TAKEOVER_SYNC, i };
+        }
+    }
     if (newest < view->n_disks && !is_current(view, &disks[newest])) {
         return (struct takeover_step){ TAKEOVER_REMEMBER, newest };
     }

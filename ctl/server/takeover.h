@@ -8,6 +8,7 @@
  * invariants P1 and P2, and tests/unit/ctl/server/test_takeover.c checks them
  * for every order of events.
  *
+ *   each arriving disk, first:       SYNC
  *   a current disk with the marker:  RECOVER, APPEND, REMEMBER, UNMARK
  *   an outdated disk:                RETIRE, UNMARK, COPY */
 #pragma once
@@ -32,6 +33,7 @@ enum takeover_action {
     TAKEOVER_RELEASE, /* it is running or suspect */
     TAKEOVER_REFUSE,  /* no present disk could give it new replicas */
 
+    TAKEOVER_SYNC,     /* make its history and its marker durable as they are */
     TAKEOVER_REMEMBER, /* make the disk's history the newest one */
     TAKEOVER_RECOVER,  /* make its replicas the only members of their groups */
     TAKEOVER_APPEND,   /* add a new, unique line to its history */

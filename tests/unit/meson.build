@@ -112,6 +112,7 @@ unit_tests = {
   'ctl/test_command_list.c': [],
   'ctl/dashboard/test_dashboard.c': [],
   'ctl/notify/test_notifier.c': [],
+  'ctl/server/test_takeover.c': [],
   'ctl/test_host.c': [],
   'ctl/test_host_alias.c': [],
   'ctl/test_join.c': ['lib/identity_files.c'],
@@ -492,7 +493,7 @@ slow = ['apply_slots', 'block_scale', 'data_repair', 'failure_domain', 'fs_idle'
 
 # Optimizing a test takes longer than it saves, except for these.
 optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', 'objio', 'objio_write',
-             'loss_model', 'placement', 'placement_change', 'placement_large']
+             'loss_model', 'placement', 'placement_change', 'placement_large', 'takeover']
 
 # The suite `sqlite` repeats these with a newer SQLite, except those that use none or take long.
 database_folders = ['storaged/backup', 'storaged/meta/apply', 'storaged/meta/changes', 'storaged/meta/db',
