@@ -2,38 +2,25 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
-#include <sys/signalfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "ctl/server/subprocess.h"
 
 #define PAUSE_MS_MIN 500
 #define PAUSE_MS_MAX 32000
 
 int children_init(struct children *children, bool is_verbose)
 {
-    sigset_t set;
-
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGCHLD);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGHUP);
-    (void)signal(SIGCHLD, SIG_DFL);
-    (void)signal(SIGPIPE, SIG_IGN);
-    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
     *children = (struct children){
-        .signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK),
+        .signals = subprocess_watch_signals(),
         .is_verbose = is_verbose,
     };
-    return children->signals >= 0 ? 0 : -errno;
+    return children->signals >= 0 ? 0 : children->signals;
 }
 
 void children_close(struct children *children)
@@ -45,6 +32,11 @@ void children_close(struct children *children)
 void children_add(struct children *children, struct child *child)
 {
     assert(children->n < CHILDREN_MAX && child->pid == 0);
+    assert(child->main != NULL);
+    assert(child->name == NULL || child->ready_text != NULL);
+    for (size_t i = 0; i < children->n; i++) {
+        assert(children->list[i] != child);
+    }
     child->output = -1;
     children->list[children->n++] = child;
 }
@@ -88,8 +80,9 @@ static void close_output(struct child *child)
 static bool relay(const struct children *children, struct child *child)
 {
     char bytes[4096];
-    ssize_t n =
-        child->output >= 0 ? read(child->output, bytes, sizeof bytes) : 0;
+    ssize_t n = child->output >= 0
+                    ? subprocess_read(child->output, bytes, sizeof bytes)
+                    : 0;
 
     for (ssize_t i = 0; i < n; i++) {
         if (bytes[i] != '\n') {
@@ -106,28 +99,6 @@ static bool relay(const struct children *children, struct child *child)
 }
 
 /* -------------------------------------------------------------- life cycle */
-
-/* The child leaves the terminal's session, so that ^C reaches only the parent,
- * which stops the children in order. */
-static _Noreturn void enter(const struct child *child, pid_t parent, int output)
-{
-    sigset_t none;
-    int status = EXIT_FAILURE;
-
-    (void)setsid();
-    (void)sigemptyset(&none);
-    (void)pthread_sigmask(SIG_SETMASK, &none, NULL);
-    if (output >= 0) {
-        (void)dup2(output, STDOUT_FILENO);
-        (void)dup2(output, STDERR_FILENO);
-    }
-    closefrom(STDERR_FILENO + 1);
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent) {
-        status = child->main(child);
-    }
-    (void)fflush(stdout);
-    _exit(status);
-}
 
 static void handle_end(struct child *child, int status)
 {
@@ -159,24 +130,9 @@ static void handle_end(struct child *child, int status)
 
 static void start(struct child *child)
 {
-    pid_t parent = getpid();
-    int ends[2] = { -1, -1 };
-
-    (void)fflush(stdout);
+    assert(child->output < 0);
     child->start_ms = clock_mono_ms();
-    child->pid =
-        child->name == NULL || pipe2(ends, O_CLOEXEC) == 0 ? fork() : -1;
-    if (child->pid == 0) {
-        enter(child, parent, ends[1]);
-    }
-    if (child->pid < 0) {
-        perror("gabion: cannot start a process");
-    }
-    child->output = ends[0];
-    if (ends[0] >= 0) {
-        (void)fcntl(ends[0], F_SETFL, O_NONBLOCK);
-        (void)close(ends[1]);
-    }
+    child->pid = subprocess_start(child, &child->output);
     if (child->pid < 0) {
         handle_end(child, W_EXITCODE(EXIT_FAILURE, 0));
     }
@@ -188,7 +144,7 @@ static void reap(struct children *children)
     int status;
     pid_t pid;
 
-    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+    while ((pid = subprocess_reap(&status)) > 0) {
         for (size_t i = 0; i < children->n; i++) {
             if (children->list[i]->pid == pid) {
                 while (relay(children, children->list[i])) {
@@ -203,7 +159,7 @@ static void reap(struct children *children)
 static int handle_event(struct children *children)
 {
     struct pollfd fds[CHILDREN_MAX + 1] = { { children->signals, POLLIN, 0 } };
-    struct signalfd_siginfo info;
+    int signo;
     int rc = 0;
 
     for (size_t i = 0; i < children->n; i++) {
@@ -214,16 +170,16 @@ static int handle_event(struct children *children)
         }
         fds[i + 1] = (struct pollfd){ child->output, POLLIN, 0 };
     }
-    (void)poll(fds, children->n + 1, PAUSE_MS_MIN);
+    subprocess_poll(fds, children->n + 1, PAUSE_MS_MIN);
     for (size_t i = 0; i < children->n; i++) {
         if (fds[i + 1].revents != 0) {
             (void)relay(children, children->list[i]);
         }
     }
-    while (read(children->signals, &info, sizeof info) > 0) {
-        if (info.ssi_signo == SIGHUP) {
+    while ((signo = subprocess_next_signal(children->signals)) != 0) {
+        if (signo == SIGHUP) {
             children->has_hangup = true;
-        } else if (info.ssi_signo != SIGCHLD) {
+        } else if (signo != SIGCHLD) {
             rc = -EINTR;
         }
     }
@@ -245,7 +201,7 @@ static bool signal_all(struct child *const *list, size_t n, int signo)
     for (size_t i = 0; i < n; i++) {
         list[i]->start_ms = INT64_MAX;
         if (list[i]->pid > 0) {
-            (void)kill(list[i]->pid, signo);
+            subprocess_signal(list[i]->pid, signo);
             is_running = true;
         }
     }
@@ -284,6 +240,6 @@ void children_restart(struct child *child)
 {
     if (child->pid > 0 && !child->is_restarting) {
         child->is_restarting = true;
-        (void)kill(child->pid, SIGTERM);
+        subprocess_signal(child->pid, SIGTERM);
     }
 }

@@ -16,5 +16,6 @@ ctl_sources += files(
   'server_state.c',
   'server_tasks.c',
   'server_welcome.c',
+  'subprocess.c',
   'takeover.c',
 )

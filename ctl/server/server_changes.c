@@ -1,5 +1,6 @@
 #include "ctl/server/server_changes.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -205,6 +206,7 @@ static int give_up(struct server_nodes *nodes,
     struct server_disk before = { .state = DISK_ABSENT };
     int rc = 0;
 
+    assert(plan->survivor != plan->node);
     if (new == NULL && (plan->survivor == 0 || plan->is_working)) {
         errmsg_set(msg, "only a failed disk of a server with two needs to be "
                         "detached: see 'gabion status'");

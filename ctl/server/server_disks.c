@@ -164,6 +164,7 @@ int server_disks_scan(struct server_disks *disks,
     int rc = server_files_read_node(disk->path, &node, msg);
 
     assert(disk->state == DISK_ABSENT);
+    assert(disk->lock < 0 && disk->node == 0 && disk->history == NULL);
     if (rc == 0 && node != 0) {
         rc = server_files_check_data(disk->path, node, msg);
     }
@@ -275,6 +276,7 @@ static int enable(struct server_disks *disks,
                             disks->issuer == 0 ? authority : NULL, msg);
 
     assert(strcmp(disk->history, disks->history) == 0); /* P1 */
+    assert(disk->lock >= 0 && disk->address != NULL);
     if (rc == 0) {
         disk->state = DISK_ACTIVE;
         disks->issuer = disks->issuer != 0 ? disks->issuer : disk->node;

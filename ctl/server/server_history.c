@@ -87,7 +87,7 @@ static int run_step(struct server_disks *disks,
                                   server_files_node_conf(&disks->arena, disk),
                                   NULL };
 
-    assert(disk->state == DISK_OPEN);
+    assert(disk->state == DISK_OPEN && disk->node != 0);
     return server_programs_run_tool(words, -1, msg);
 }
 

@@ -1,5 +1,6 @@
 #include "ctl/server/server_nodes.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -29,6 +30,9 @@ static int run_node(const struct child *child)
 {
     const struct server_node *node = child->context;
 
+    /* P1: a node starts only after its disk has been admitted. */
+    assert(node->disk->state == DISK_ACTIVE ||
+           node->disk->state == DISK_SUSPECT);
     return server_programs_exec_node(node->disks, node->disk);
 }
 
@@ -123,6 +127,7 @@ static void attach(struct server_nodes *nodes, struct server_disk *disk)
 {
     struct errmsg why = { "" };
 
+    assert(!is_added(&nodes->list[disk - nodes->disks.list].daemon));
     if (server_disks_scan(&nodes->disks, disk, &why) != 0 ||
         server_disks_activate(&nodes->disks, &why) != 0) {
         server_disks_leave_out(&nodes->disks, disk, &why);

@@ -1,5 +1,6 @@
 #include "ctl/server/server_serial.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -67,8 +68,10 @@ int server_serial_assign(struct server_disks *disks,
     uint64_t next = load(memory) + 1;
     uint64_t now = (uint64_t)clock_real_ns();
     uint64_t serial = MAX(next, now);
-    int rc = store(own_path(disks, disk), serial, msg);
+    int rc;
 
+    assert(disk->state == DISK_OPEN && disk->node == 0 && node != 0);
+    rc = store(own_path(disks, disk), serial, msg);
     if (rc == 0) {
         remember(memory, serial);
     }

@@ -1,5 +1,6 @@
 #include "ctl/server/server_tasks.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -473,6 +474,7 @@ static void report_disks(struct task *task)
                           map->nodes[i].id);
         }
     }
+    assert(task->shared->n_removed == 0); /* all of the record then fits */
     for (size_t i = 0; i < record->n_disks; i++) {
         uint32_t node = record->disks[i].node;
 
