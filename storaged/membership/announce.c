@@ -73,25 +73,43 @@ static struct cluster_map *get_newer_map(struct rpc_client *rpc,
     return newer;
 }
 
-/* The node's regular polling (map_follow.h) stays with the listed replicas of
- * shard 0 for as long as they reply, even if they have lost their metadata. In
- * a large cluster, each attempt continues the search with a few nodes. */
-static void search_newer_map(struct announce *announce,
-                             const struct cluster_map *map)
+/* Query the nodes of `list`, which is `map` or another one. In the latter case,
+ * skip those that `map` has. In a large cluster, each attempt continues the
+ * search with a few nodes. Returns a map that is newer than `map`, or NULL. */
+static struct cluster_map *search_among(const struct announce *announce,
+                                        const struct cluster_map *list,
+                                        const struct cluster_map *map,
+                                        size_t *n_searched)
 {
     struct cluster_map *newer = NULL;
-    size_t n = topology_is_large(map) ? TOPOLOGY_FAN_OUT : map->n_nodes;
+    size_t n = topology_is_large(list) ? TOPOLOGY_FAN_OUT : list->n_nodes;
 
     while (n-- > 0 && newer == NULL &&
            !announce->should_abort(announce->context)) {
         const struct cluster_node *node =
-            &map->nodes[((size_t)announce->node * TOPOLOGY_FAN_OUT +
-                         announce->n_searched++) %
-                        map->n_nodes];
+            &list->nodes[((size_t)announce->node * TOPOLOGY_FAN_OUT +
+                          (*n_searched)++) %
+                         list->n_nodes];
 
-        if (node->id != announce->node) {
+        if (node->id != announce->node &&
+            (list == map || cluster_map_node(map, node->id) == NULL)) {
             newer = get_newer_map(announce->rpc, node, map);
         }
+    }
+    return newer;
+}
+
+/* The node's regular polling (map_follow.h) stays with the listed replicas of
+ * shard 0 for as long as they reply, even if they have lost their metadata. */
+static void search_newer_map(struct announce *announce,
+                             const struct cluster_map *map)
+{
+    struct cluster_map *newer =
+        search_among(announce, map, map, &announce->n_searched);
+
+    if (newer == NULL && announce->conf != map) {
+        newer = search_among(announce, announce->conf, map,
+                             &announce->n_searched_conf);
     }
     if (newer != NULL) {
         announce->offer_map(announce->offer_context, newer);

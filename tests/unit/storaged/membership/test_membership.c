@@ -263,12 +263,26 @@ static int change_node(uint32_t node, Gabion__NodeChange change)
     return error;
 }
 
+static void remove_drained(uint32_t node)
+{
+    int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+    int error;
+
+    /* Blocks that are needed, then replicas that the map has given away. */
+    while ((error = change_node(node, GABION__NODE_CHANGE__NODE_REMOVE)) ==
+               EBUSY ||
+           error == EAGAIN) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(10000);
+    }
+    ck_assert_int_eq(error, 0);
+    node_world_stop(&world, node);
+}
+
 /* It may lead shards, and does all the while. */
 START_TEST(a_drained_node_hands_everything_over_and_goes)
 {
-    int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
     struct cluster_map *map;
-    int error;
 
     node_world_init(&world, 4, 2, "replicas=3");
     create_files("before", 10);
@@ -277,21 +291,30 @@ START_TEST(a_drained_node_hands_everything_over_and_goes)
     ck_assert_int_eq(change_node(2, GABION__NODE_CHANGE__NODE_DRAIN), ENOSPC);
     await_replicas(3, 1);
     create_files("after", 10);
-    /* Blocks that are needed, then replicas that the map has given away. */
-    while ((error = change_node(1, GABION__NODE_CHANGE__NODE_REMOVE)) ==
-               EBUSY ||
-           error == EAGAIN) {
-        ck_assert_int_lt(clock_mono_ms(), end_ms);
-        (void)usleep(10000);
-    }
-    ck_assert_int_eq(error, 0);
-    node_world_stop(&world, 1);
+    remove_drained(1);
     map = node_world_get_map(&world);
     ck_assert_ptr_null(cluster_map_node(map, 1));
     cluster_map_unref(map);
     node_world_settle(&world);
     check_files("before", 10);
     check_files("after", 10);
+}
+END_TEST
+
+START_TEST(a_node_joins_after_all_initial_ones_have_gone)
+{
+    node_world_init(&world, 3, 1, "replicas=3");
+    for (uint32_t node = 4; node <= 7; node++) {
+        add_node(node);
+        node_world_add_conf(&world, node);
+        node_world_start(&world, node);
+        await_incarnation(node, 0);
+        if (node < 7) {
+            ck_assert_int_eq(
+                change_node(node - 3, GABION__NODE_CHANGE__NODE_DRAIN), 0);
+            remove_drained(node - 3);
+        }
+    }
 }
 END_TEST
 
@@ -691,6 +714,7 @@ int main(void)
     TCase *tcase = tcase_create("membership");
     TCase *restore = tcase_create("restore");
     TCase *clones = tcase_create("clones");
+    TCase *turnover = tcase_create("turnover");
 
     tcase_set_timeout(tcase, 300);
     tcase_add_checked_fixture(tcase, NULL, teardown);
@@ -715,5 +739,9 @@ int main(void)
     tcase_add_checked_fixture(clones, NULL, teardown);
     tcase_add_test(clones, a_node_does_not_pass_as_verified_after_its_clone);
     suite_add_tcase(suite, clones);
+    tcase_set_timeout(turnover, 300);
+    tcase_add_checked_fixture(turnover, NULL, teardown);
+    tcase_add_test(turnover, a_node_joins_after_all_initial_ones_have_gone);
+    suite_add_tcase(suite, turnover);
     return run_suite(suite);
 }
