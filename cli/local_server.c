@@ -82,12 +82,25 @@ const char *local_server_home(struct arena *arena)
 
 /* -------------------------------------------------------------- the record */
 
+static void parse_disk(const char *const *words,
+                       struct local_disk *list,
+                       size_t *n)
+{
+    if (words[3] != NULL && *n < LOCAL_SERVER_DISKS_MAX) {
+        list[(*n)++] = (struct local_disk){
+            .node = (uint32_t)strtoul(words[1], NULL, 10),
+            .is_added = strcmp(words[0], "added") == 0,
+            .path = words[2],
+            .mount_point = words[3],
+        };
+    }
+}
+
 /* Lines that this release does not know are ignored. */
 static void parse_line(struct local_server *server, char *line)
 {
     const char *words[WORDS_MAX];
     char *rest = NULL;
-    bool is_added;
 
     for (size_t i = 0; i < WORDS_MAX; i++) {
         words[i] = strtok_r(i == 0 ? line : NULL, " \n", &rest);
@@ -95,21 +108,17 @@ static void parse_line(struct local_server *server, char *line)
     if (words[0] == NULL || words[1] == NULL) {
         return;
     }
-    is_added = strcmp(words[0], "added") == 0;
     if (strcmp(words[0], "cluster") == 0) {
         server->cluster = strtoull(words[1], NULL, 16);
     } else if (strcmp(words[0], "host") == 0) {
         server->host = words[1];
     } else if (strcmp(words[0], "issuer") == 0) {
         server->issuer = (uint32_t)strtoul(words[1], NULL, 10);
-    } else if ((is_added || strcmp(words[0], "disk") == 0) &&
-               words[3] != NULL && server->n_disks < LOCAL_SERVER_DISKS_MAX) {
-        server->disks[server->n_disks++] = (struct local_disk){
-            .node = (uint32_t)strtoul(words[1], NULL, 10),
-            .is_added = is_added,
-            .path = words[2],
-            .mount_point = words[3],
-        };
+    } else if (strcmp(words[0], "disk") == 0 ||
+               strcmp(words[0], "added") == 0) {
+        parse_disk(words, server->disks, &server->n_disks);
+    } else if (strcmp(words[0], "replaced") == 0) {
+        parse_disk(words, server->replaced, &server->n_replaced);
     }
 }
 
@@ -150,6 +159,12 @@ int local_server_save(const struct local_server *server, struct errmsg *msg)
                             disk->is_added ? "added" : "disk", disk->node,
                             disk->path, disk->mount_point);
     }
+    for (size_t i = 0; i < server->n_replaced; i++) {
+        const struct local_disk *disk = &server->replaced[i];
+
+        text = arena_printf(&arena, "%sreplaced %" PRIu32 " %s %s\n", text,
+                            disk->node, disk->path, disk->mount_point);
+    }
     rc = node_files_put(arena_printf(&arena, "%s/record", server->dir), text,
                         msg);
     arena_close(&arena);
@@ -176,6 +191,17 @@ const struct local_disk *local_server_disk_at(const struct local_server *server,
         }
     }
     return NULL;
+}
+
+bool local_server_has_replaced(const struct local_server *server,
+                               const char *path)
+{
+    for (size_t i = 0; i < server->n_replaced; i++) {
+        if (strcmp(server->replaced[i].path, path) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* ---------------------------------------------------------------- the lock */
@@ -241,7 +267,8 @@ static struct local_server *load_if_matching(const char *home,
     if (server == NULL ||
         (query.cluster != 0 && query.cluster != server->cluster) ||
         (query.path != NULL &&
-         local_server_disk_at(server, query.path) == NULL)) {
+         local_server_disk_at(server, query.path) == NULL &&
+         !local_server_has_replaced(server, query.path))) {
         return NULL;
     }
     server->dir = dir_in(home, server->cluster, arena);

@@ -33,12 +33,17 @@ struct local_server {
     uint32_t issuer;  /* the node that runs the certificate authority */
     size_t n_disks;
     struct local_disk disks[LOCAL_SERVER_DISKS_MAX];
+
+    /* Disks whose nodes have moved to added ones. The operands may still have
+     * only these paths. */
+    size_t n_replaced;
+    struct local_disk replaced[LOCAL_SERVER_DISKS_MAX];
 };
 
 /* A zero member matches every server. */
 struct local_server_query {
     uint64_t cluster;
-    const char *path; /* borrowed: that of one of its disks */
+    const char *path; /* borrowed: of one of its disks, also a replaced one */
     bool is_running;
 };
 
@@ -55,6 +60,10 @@ const struct local_disk *local_server_disk(const struct local_server *server,
                                            uint32_t node);
 const struct local_disk *local_server_disk_at(const struct local_server *server,
                                               const char *path);
+
+/* Whether `path` is among the server's replaced disks. */
+bool local_server_has_replaced(const struct local_server *server,
+                               const char *path);
 
 /* Whether a server runs with the directory `dir`. */
 bool local_server_is_running(const char *dir, struct arena *arena);

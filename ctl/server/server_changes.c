@@ -243,7 +243,8 @@ static int interpret(const struct server_disks *disks,
         request->node != 0
             ? local_server_disk(disks->record, request->node)
             : local_server_disk_at(disks->record, request->old_path);
-    bool is_known = old != NULL || request->old_path[0] == '\0';
+    bool is_known = old != NULL || request->old_path[0] == '\0' ||
+                    local_server_has_replaced(disks->record, request->old_path);
 
     for (size_t i = 0; i < disks->n; i++) {
         is_known |= strcmp(disks->list[i].path, request->old_path) == 0;

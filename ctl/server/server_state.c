@@ -15,17 +15,25 @@ static_assert(LOCAL_SERVER_DISKS_MAX >= HOST_DISKS_MAX,
               "each disk needs a line");
 
 /* Remove the entries that have `node` or `path`. */
-static void drop(struct local_server *record, uint32_t node, const char *path)
+static void drop_from(struct local_disk *list,
+                      size_t *n,
+                      uint32_t node,
+                      const char *path)
 {
-    size_t n = 0;
+    size_t n_kept = 0;
 
-    for (size_t i = 0; i < record->n_disks; i++) {
-        if (record->disks[i].node != node &&
-            strcmp(record->disks[i].path, path) != 0) {
-            record->disks[n++] = record->disks[i];
+    for (size_t i = 0; i < *n; i++) {
+        if (list[i].node != node && strcmp(list[i].path, path) != 0) {
+            list[n_kept++] = list[i];
         }
     }
-    record->n_disks = n;
+    *n = n_kept;
+}
+
+static void drop(struct local_server *record, uint32_t node, const char *path)
+{
+    drop_from(record->disks, &record->n_disks, node, path);
+    drop_from(record->replaced, &record->n_replaced, node, path);
 }
 
 static void warn(const struct errmsg *why)
@@ -206,13 +214,21 @@ static int claim_current(struct server_disks *disks, struct errmsg *msg)
                : put_link(disks, disks->record->dir, link, msg);
 }
 
+/* While a node is on an added disk, its former paths stay in the record. If the
+ * operands had no other ones, a start would create a new cluster on them. */
 static void record_disk(struct server_disks *disks,
                         const struct server_disk *disk,
                         uint32_t node)
 {
     struct local_server *record = disks->record;
+    const struct local_disk *old = local_server_disk(record, node);
 
-    drop(record, node, disk->path);
+    if (old != NULL && record->n_replaced < LOCAL_SERVER_DISKS_MAX) {
+        record->replaced[record->n_replaced++] = *old;
+    }
+    drop_from(record->replaced, &record->n_replaced, disk->is_added ? 0 : node,
+              disk->path);
+    drop_from(record->disks, &record->n_disks, node, disk->path);
     if (record->n_disks < LOCAL_SERVER_DISKS_MAX) {
         record->disks[record->n_disks++] = (struct local_disk){
             .node = node,

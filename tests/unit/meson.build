@@ -112,6 +112,7 @@ unit_tests = {
   'ctl/test_command_list.c': [],
   'ctl/dashboard/test_dashboard.c': [],
   'ctl/notify/test_notifier.c': [],
+  'ctl/server/test_server_state.c': ['lib/host_dirs.c'],
   'ctl/server/test_takeover.c': [],
   'ctl/test_host.c': [],
   'ctl/test_host_alias.c': [],
