@@ -14,6 +14,7 @@ subdir('features')
 subdir('feed')
 subdir('patterns')
 subdir('scale')
+subdir('server')
 subdir('audit')
 subdir('undone')
 

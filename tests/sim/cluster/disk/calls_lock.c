@@ -130,6 +130,24 @@ static int lock_range(struct vnode *file, int command, struct flock *request)
     return 0;
 }
 
+/* The product locks only whole files in this way, and those never by flock(2).
+ */
+static int lock_description(struct description *description,
+                            int command,
+                            struct flock *request)
+{
+    int type = request->l_type == F_WRLCK ? LOCK_EX : LOCK_SH;
+    bool is_free = can_flock(description->vnode, type);
+
+    assert(request->l_len == 0 && description->flock == 0);
+    if (command == F_OFD_GETLK) {
+        request->l_type = is_free ? F_UNLCK : F_WRLCK;
+        return 0;
+    }
+    description->flock = is_free ? type : 0;
+    return is_free ? 0 : -EAGAIN;
+}
+
 int sim_fcntl64(int fd, int command, ...)
 {
     struct description *description = descriptor_get(fd);
@@ -140,6 +158,9 @@ int sim_fcntl64(int fd, int command, ...)
     if (command == F_GETLK || command == F_SETLK) {
         rc = lock_range(description->vnode, command,
                         va_arg(args, struct flock *));
+    } else if (command == F_OFD_GETLK || command == F_OFD_SETLK) {
+        rc = lock_description(description, command,
+                              va_arg(args, struct flock *));
     } else if (command == F_SETFL) {
         description->flags &= ~CHANGEABLE_FLAGS;
         description->flags |= va_arg(args, int) & CHANGEABLE_FLAGS;

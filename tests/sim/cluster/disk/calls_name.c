@@ -64,7 +64,8 @@ static int create(struct place *place, mode_t mode)
     int rc = check_new(place, mode);
 
     if (rc == 0) {
-        place->vnode = journal_create(place, mode & ~UMASK);
+        place->vnode =
+            journal_create(place, mode & ~(UMASK | process_self()->umask));
     }
     return rc;
 }

@@ -43,6 +43,11 @@ void disk_end_fault(struct disk *disk, enum disk_fault fault);
 /* Mount an empty drive instead. Open files of the old one fail with EIO. */
 void disk_replace(struct disk *disk);
 
+/* Unmount it from `path`. It loses unsynced changes as in a power cut. Returns
+ * false, and changes nothing, while any of its files is open. */
+bool disk_unmount(struct disk *disk, const char *path);
+void disk_mount(struct disk *disk, const char *path);
+
 /* Evict its clean pages from the page cache, as memory pressure does. */
 void disk_drop_cache(struct disk *disk);
 
@@ -99,6 +104,9 @@ struct damage *disk_damage_at(struct machine *machine,
 
 /* The newest damage, whether it is gone or not, or NULL. */
 const struct damage *disk_damages(const struct disk *disk);
+
+/* From now on, the nodes of the machine may report a lost Raft log. */
+void files_expect_lost_log(struct machine *machine);
 
 /* Restore the data, unless the damage is gone. */
 void damage_undo(struct damage *damage);

@@ -124,6 +124,50 @@ struct disk *disk_new(struct machine *machine,
     return disk;
 }
 
+/* The directory at `path` that a mount hides. */
+static struct vnode *find_mount_point(struct machine *machine, const char *path)
+{
+    const struct entry *entry;
+    struct place place;
+    int rc = vnode_resolve(files_root(machine), path, true, &place);
+
+    assert(rc == 0 && place.vnode != NULL);
+    for (entry = place.dir->entries; strcmp(entry->name, place.name) != 0;
+         entry = entry->next) {
+    }
+    return entry->vnode;
+}
+
+bool disk_unmount(struct disk *disk, const char *path)
+{
+    struct vnode *point = find_mount_point(disk->machine, path);
+    const struct vnode *file;
+
+    assert(point->mounted == disk);
+    LIST_FOREACH (file, &disk->volume->vnodes, link) {
+        if (!LIST_EMPTY(&file->descriptions)) {
+            return false;
+        }
+    }
+    journal_cut_power(disk->volume);
+    point->mounted = NULL;
+    return true;
+}
+
+void disk_mount(struct disk *disk, const char *path)
+{
+    struct vnode *point = find_mount_point(disk->machine, path);
+
+    assert(point->mounted == NULL);
+    point->mounted = disk;
+    disk->volume->root->parent = point->parent;
+}
+
+void files_expect_lost_log(struct machine *machine)
+{
+    files_root(machine)->volume->disk->harmed_kinds |= FILE_RAFT;
+}
+
 void files_cut_power(struct machine *machine)
 {
     for (struct disk *disk = files_root(machine)->volume->disk; disk != NULL;

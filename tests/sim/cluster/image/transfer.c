@@ -6,6 +6,7 @@
 
 #include "ctl/util/program.h"
 #include "tests/sim/cluster/os/replace.h"
+#include "tests/sim/cluster/server/family.h"
 
 int transfer_main(int argc, char **argv);
 
@@ -16,6 +17,9 @@ void sim_program_exec(const char *folder, const char *name, char *const *argv)
     int argc = 0;
 
     (void)name;
+    if (strcmp(folder, "storaged") == 0) {
+        family_exec(argv);
+    }
     assert(strcmp(folder, "transfer") == 0);
     while (argv[argc] != NULL) {
         argc++;

@@ -64,6 +64,9 @@ static ssize_t write_error(void *context, const char *text, size_t size)
     (void)snprintf(process->last_error, sizeof process->last_error, "%.*s",
                    (int)size - (size > 0 && text[size - 1] == '\n'), text);
     trace(TRACE_LOGS, "%s", process->last_error);
+    if (process->relay != NULL && process->is_alive) {
+        process->relay(process, text, size);
+    }
     return (ssize_t)size;
 }
 

@@ -39,6 +39,10 @@ struct process {
     struct wait_queue changed;   /* woken when it is ready, pauses or ends */
     struct process_files *files; /* owned by disk/; NULL at first */
     struct traffic *traffic;     /* owned; net/ counts it */
+    mode_t umask;                /* in addition to 022 */
+
+    /* It gets a copy of standard error, and must not wait; may be NULL. */
+    void (*relay)(struct process *process, const char *text, size_t size);
 
     /* Only os/ uses the rest. */
     struct image *image; /* owned */

@@ -12,6 +12,7 @@
 #include "tests/sim/cluster/run/lane.h"
 #include "tests/sim/cluster/run/report.h"
 #include "tests/sim/cluster/scale/scale.h"
+#include "tests/sim/cluster/server/server.h"
 
 static _Noreturn void usage(void)
 {
@@ -76,6 +77,8 @@ static void run(void *context)
         patterns_run(patterns);
     } else if (scale_is_chosen()) {
         scale_run();
+    } else if (server_is_chosen()) {
+        server_scenario_run();
     } else {
         scenario_run();
     }

@@ -82,6 +82,16 @@ void choice_override(const char *pattern, int64_t value)
     add(&overrides, pattern, value);
 }
 
+bool choices_are_overridden(const char *prefix)
+{
+    const struct choice *c = overrides;
+
+    while (c != NULL && strncmp(c->name, prefix, strlen(prefix)) != 0) {
+        c = c->next;
+    }
+    return c != NULL;
+}
+
 static int64_t settle(const char *name, int64_t value)
 {
     for (const struct choice *c = made; c != NULL; c = c->next) {

@@ -45,5 +45,8 @@ bool choose_flag(const char *name, unsigned percent);
 /* `pattern` is as for fnmatch(3). The last matching one counts. */
 void choice_override(const char *pattern, int64_t value);
 
+/* Whether the pattern of any override begins with `prefix`. */
+bool choices_are_overridden(const char *prefix);
+
 /* Print the patterns that match no choice so far, and so may be misspelt. */
 void choices_print_unused(FILE *file);
