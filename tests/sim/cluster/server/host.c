@@ -23,7 +23,7 @@
 
 struct host sim_host;
 
-static const char *listed[HOST_DRIVES_MAX + 1];
+static const char *listed[HOST_DRIVES_MAX + 2]; /* ends with NULL */
 static bool is_excused; /* the current server may exit with an error */
 static bool is_stopping;
 
@@ -123,11 +123,22 @@ void host_start(unsigned n_drives, bool has_defaults)
     (void)thread_start(NULL, "systemd", supervise, NULL);
 }
 
+void host_list_with_option(const char *option, const struct drive *drive)
+{
+    size_t n = 0;
+
+    for (unsigned i = 0; i < sim_host.n_drives; i++) {
+        if (option != NULL && sim_host.drives[i] == drive) {
+            listed[n++] = option;
+        }
+        listed[n++] = sim_host.drives[i]->path;
+    }
+    listed[n] = NULL;
+}
+
 void host_list_drives(void)
 {
-    for (unsigned i = 0; i <= sim_host.n_drives; i++) {
-        listed[i] = i < sim_host.n_drives ? sim_host.drives[i]->path : NULL;
-    }
+    host_list_with_option(NULL, NULL);
 }
 
 static bool is_ready(const struct process *server)

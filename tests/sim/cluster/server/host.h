@@ -36,8 +36,11 @@ void host_start(unsigned n_drives, bool has_defaults);
 /* Wait until the server has printed that it is ready. */
 void host_await_ready(void);
 
-/* Make `drives` the arguments of the next start. */
+/* Make `drives` the arguments of the next starts, without any option. */
 void host_list_drives(void);
+
+/* As host_list_drives(), but with `option` before the path of `drive`. */
+void host_list_with_option(const char *option, const struct drive *drive);
 
 /* SIGTERM, after which the server must exit with 0. It then starts again. */
 void host_restart(void);

@@ -92,12 +92,29 @@ static void change(char *line, const char *done, struct rng *rng)
     free(line);
 }
 
-/* Until the owner lists a new disk, the machine remembers its path. */
-static void maybe_list_drives(void)
+/* Give the server a new drive, which is in `sim_host.drives` already, by the
+ * command `line` or by a restart with `option`. That may be NULL. */
+static void introduce(const struct drive *drive,
+                      char *line,
+                      const char *option,
+                      struct rng *rng)
 {
-    if (choose_flag("server.lists_new_disks", 50)) {
-        host_list_drives();
+    if (option == NULL || !rng_one_in(rng, 4)) {
+        change(line, "is not empty, it has node", rng);
+        /* Until the owner lists the disk, the machine remembers its path. */
+        if (choose_flag("server.lists_new_disks", 50)) {
+            host_list_drives();
+        }
+        return;
     }
+    report_count("server.option%s", option);
+    free(line);
+    host_list_with_option(option, drive);
+    host_restart();
+    crashes_arm(rng);
+    crashes_await();
+    host_await_ready();
+    host_list_drives();
 }
 
 static void detach(const struct drive *drive, struct rng *rng)
@@ -107,15 +124,21 @@ static void detach(const struct drive *drive, struct rng *rng)
     notes_check("on one of two disks");
 }
 
-static void replace(struct drive **place, const char *path, struct rng *rng)
+/* `path` is NULL for a new mount point. Only the command replaces a disk that
+ * works. */
+static void replace(struct drive **place,
+                    const char *path,
+                    bool is_working,
+                    struct rng *rng)
 {
     const struct drive *old = *place;
 
     *place = host_new_drive(path);
-    change(sim_format("disk replace %s%s%s", old->path, path == NULL ? " " : "",
-                      path == NULL ? (*place)->path : ""),
-           "is not empty, it has node", rng);
-    maybe_list_drives();
+    introduce(*place,
+              path != NULL
+                  ? sim_format("disk replace %s", path)
+                  : sim_format("disk replace %s %s", old->path, (*place)->path),
+              is_working ? NULL : "--replace", rng);
     notes_check("after a replacement");
 }
 
@@ -223,7 +246,7 @@ static bool disk_dies(enum margin margin, struct rng *rng)
     }
     report_count("fault.server_disk_dies");
     (void)lose(old, margin, rng);
-    replace(place, moves ? NULL : old->path, rng);
+    replace(place, moves ? NULL : old->path, false, rng);
     if (moves && rng_one_in(rng, 2)) {
         report_count("fault.server_replaced_disk_returns");
         host_plug(old);
@@ -238,7 +261,7 @@ static bool replace_working_disk(enum margin margin, struct rng *rng)
     }
     report_count("server.replace_working");
     (void)await_status(true);
-    replace(pick(rng), NULL, rng);
+    replace(pick(rng), NULL, true, rng);
     return true;
 }
 
@@ -253,10 +276,8 @@ static bool add_disk(enum margin margin, struct rng *rng)
     report_count("server.add");
     (void)await_status(true);
     drive = host_new_drive(NULL);
-    change(sim_format("disk add %s", drive->path), "is not empty, it has node",
-           rng);
     sim_host.drives[sim_host.n_drives++] = drive;
-    maybe_list_drives();
+    introduce(drive, sim_format("disk add %s", drive->path), "--add", rng);
     return true;
 }
 
