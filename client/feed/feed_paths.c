@@ -237,20 +237,30 @@ static int walk(const struct feed *feed,
     return -ENOENT;
 }
 
+/* The name of an inode that walk() has passed. */
+static const struct known_name *get_walked(const struct feed *feed,
+                                           uint64_t ino)
+{
+    const struct known_name *known = find(feed, ino);
+
+    assert(known != NULL);
+    return known;
+}
+
 /* walk() must have succeeded. NULL when out of memory. */
 static char *join_path(const struct feed *feed,
                        const Gabion__FeedRecord *record)
 {
     const uint64_t root = feed->config.root;
-    ProtobufCBinaryData name = record->name.len > 0
-                                   ? record->name
-                                   : wire_text(find(feed, record->ino)->text);
+    ProtobufCBinaryData name =
+        record->name.len > 0 ? record->name
+                             : wire_text(get_walked(feed, record->ino)->text);
     const struct known_name *known;
     size_t at = 0;
     char *path;
 
     for (uint64_t ino = record->parent; ino != root; ino = known->parent) {
-        known = find(feed, ino);
+        known = get_walked(feed, ino);
         at += strlen(known->text) + 1;
     }
     path = calloc(1, at + name.len + 1);
@@ -259,7 +269,7 @@ static char *join_path(const struct feed *feed,
     }
     memcpy(&path[at], name.data, name.len);
     for (uint64_t ino = record->parent; ino != root; ino = known->parent) {
-        known = find(feed, ino);
+        known = get_walked(feed, ino);
         name = wire_text(known->text);
         path[--at] = '/';
         at -= name.len;
