@@ -6,6 +6,7 @@ versions are then not needed.
 
 import json
 import shlex
+import signal
 import subprocess
 import tempfile
 from collections.abc import Mapping, Sequence
@@ -38,6 +39,8 @@ class Build:
 
     def _run(self, words: Sequence[str | Path], text: str = "") -> str:
         process = subprocess.run(words, cwd=self.folder, input=text, text=True, capture_output=True)
+        if process.returncode == -signal.SIGINT:
+            raise KeyboardInterrupt  # also in threads other than the main one
         if process.returncode != 0:
             raise BuildError(process.stdout + process.stderr)
         return process.stdout
@@ -54,7 +57,9 @@ class Build:
     def link(self, objects: Sequence[Path], image: Path) -> None:
         at = self._linker.index("-o") + 1
         image.parent.mkdir(parents=True, exist_ok=True)
-        self._run([*self._linker[:at], image, *objects, *self._linker[at + 1:]])
+        partial = image.with_suffix(".partial")
+        self._run([*self._linker[:at], partial, *objects, *self._linker[at + 1:]])
+        partial.replace(image)
 
     def make_image(self, name: str, texts: Mapping[str, str]) -> Path:
         """Return the image NAME.so in the build folder. `texts` has the text of each .c file."""

@@ -7,6 +7,7 @@ import itertools
 import math
 import os
 import re
+import select
 import shlex
 import signal
 import subprocess
@@ -17,6 +18,7 @@ from pathlib import Path
 from variants.image import Build
 
 CPU_SECONDS_MAX = 300
+RESIDENT_PAGES_MAX = 1 << 20
 OUT_OF_TIME = "out of CPU time"
 TUNABLES = "glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=65535"
 
@@ -27,15 +29,33 @@ class Run:
     detail: str
     cpu_seconds: float
     values: dict[str, str]  # of the lines "= KEY VALUE"
+    counts: dict[str, int]
+
+
+def attend(process: subprocess.Popen[bytes]) -> str:
+    """Return its output. A changed loop may allocate without end, and is then killed.
+
+    No resource limit can do that, because a run reserves far more memory than it uses.
+    """
+    assert process.stdout is not None
+    output = b""
+    while True:
+        if select.select([process.stdout], [], [], 0.2)[0]:
+            if not (more := process.stdout.read(1 << 16)):
+                return output.decode(errors="replace")
+            output += more
+        elif int(Path(f"/proc/{process.pid}/statm").read_text().split()[1]) > RESIDENT_PAGES_MAX:
+            os.kill(process.pid, signal.SIGKILL)
+            output += b"\n= failed out of memory\n"
 
 
 def run(build: Build, arguments: Sequence[str], cpu_seconds: float = CPU_SECONDS_MAX) -> Run:
     """Run the program `simulation` once."""
     limit = math.ceil(cpu_seconds)
     words = ["prlimit", f"--cpu={limit}:{limit + 2}", "--core=0", str(build.program), *arguments]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                          errors="replace", env={"GLIBC_TUNABLES": TUNABLES}) as process:
-        output = "".join(process.stdout or [])
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0,
+                          env={"GLIBC_TUNABLES": TUNABLES}) as process:
+        output = attend(process)
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
     if process.returncode == -signal.SIGINT:
@@ -44,7 +64,8 @@ def run(build: Build, arguments: Sequence[str], cpu_seconds: float = CPU_SECONDS
     check, detail = values.get("failed", ""), values.get("detail", "")
     if not check and (process.returncode != 0 or "hash" not in values):
         check, detail = f"exit status {process.returncode}", output[-500:]
-    return Run(check, " ".join(detail.split()), usage.ru_utime + usage.ru_stime, values)
+    counts = {name: int(n) for n, name in re.findall(r"^= count (\d+) (.*)", output, re.M)}
+    return Run(check, " ".join(detail.split()), usage.ru_utime + usage.ru_stime, values, counts)
 
 
 def is_found(build: Build, image: Path, first: int, cpu_seconds: float,
