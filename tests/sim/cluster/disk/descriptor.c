@@ -131,6 +131,20 @@ static void close_in(struct process *process, int fd)
     }
 }
 
+void files_check_closed(const struct process *process)
+{
+    for (int fd = STDERR_FILENO + 1;
+         process->files != NULL && fd < DESCRIPTORS_MAX; fd++) {
+        const struct description *description = process->files->open[fd];
+
+        if (description != NULL &&
+            description->vnode->volume->disk->machine != NULL) {
+            sim_fail("leak of descriptors", "%s is open at the exit",
+                     vnode_path(description->vnode));
+        }
+    }
+}
+
 void files_end_process(struct process *process)
 {
     if (process->files != NULL) {

@@ -58,6 +58,7 @@ int fusefs_main(int argc, char **argv)
     struct daemon daemon = { .report_fd = fds.peer, .foreground = true };
     struct options options;
     struct errmsg msg = { "" };
+    int status;
 
     if (options_parse(&options, argc, argv, &msg) != 0) {
         log_error("%s", msg.text);
@@ -72,7 +73,10 @@ int fusefs_main(int argc, char **argv)
         succession.origin->is_by_descriptor = true;
     }
     log_set_level(options.log_level);
-    return mount_run(&options, &succession, "simulated", &daemon);
+    status = mount_run(&options, &succession, "simulated", &daemon);
+    options_clear(&options);
+    arena_close(&succession.arena);
+    return status;
 }
 
 static struct fusefs_fds fds_of(const struct succession *succession)

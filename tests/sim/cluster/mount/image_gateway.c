@@ -44,7 +44,10 @@ void gateway_main(void *context)
     }
     mount_set_up(mount);
     (void)thread_wait(&process_self()->signalled, NEVER);
-    _exit(fs_disconnect(mount->life->client) != 0);
+    rc = fs_disconnect(mount->life->client);
+    mount_source_free_seeds(seeds, config.n_seeds);
+    free(subdir);
+    process_return(rc != 0);
 }
 
 int gateway_resolve(struct client *client,

@@ -26,6 +26,7 @@ static struct {
     const char *bytes; /* mapped */
     size_t copied_size;
     const ElfW(Phdr) * code; /* NULL: it is not shared */
+    const ElfW(Phdr) * data; /* the last writable one */
 } original;
 
 static struct image *copies;
@@ -41,6 +42,9 @@ static void read_segments(void)
             MAX(original.copied_size, segment->p_offset + segment->p_filesz);
         if (segment->p_type == PT_LOAD && (segment->p_flags & PF_X) != 0) {
             original.code = segment;
+        } else if (segment->p_type == PT_LOAD &&
+                   (segment->p_flags & PF_W) != 0) {
+            original.data = segment;
         } else if (segment->p_type == PT_TLS) {
             /* A thread's variables begin as zeros. */
             assert(segment->p_filesz == 0);
@@ -162,6 +166,16 @@ void image_unload(struct image *image)
     (void)dlclose(image->handle);
     assert(dlopen(image->path, RTLD_LAZY | RTLD_NOLOAD) == NULL);
     image->handle = NULL;
+}
+
+const char *image_variables(const struct image *image, size_t *ret_size)
+{
+    struct link_map *map = NULL;
+
+    (void)dlinfo(image->handle, RTLD_DI_LINKMAP, &map);
+    assert(map != NULL && original.data->p_vaddr % sizeof(void *) == 0);
+    *ret_size = original.data->p_memsz;
+    return (const char *)(map->l_addr + original.data->p_vaddr);
 }
 
 const char *image_original(const char *path)

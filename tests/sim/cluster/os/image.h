@@ -25,3 +25,6 @@ const char *image_original(const char *path);
 
 /* In a build for coverage, a copy saves its counts when it is unloaded. */
 void image_unload_all(void);
+
+/* The global variables of a loaded copy. */
+const char *image_variables(const struct image *image, size_t *ret_size);

@@ -1,5 +1,6 @@
 sim_sources += files(
   'fiber.c',
+  'heap.c',
   'host_calls.c',
   'image.c',
   'machine.c',

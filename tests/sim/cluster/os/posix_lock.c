@@ -62,7 +62,7 @@ REPLACE(sem_getvalue);
 
 static bool take(struct mutex *mutex, int64_t until_ns)
 {
-    const struct thread *self = thread_self();
+    struct thread *self = thread_self();
 
     thread_point(POINT_LOCK);
     while (mutex->owner != NULL &&
@@ -74,12 +74,14 @@ static bool take(struct mutex *mutex, int64_t until_ns)
     }
     mutex->owner = self;
     mutex->depth++;
+    self->n_mutexes++;
     return true;
 }
 
 static void release(struct mutex *mutex)
 {
     assert(mutex->owner == thread_self());
+    thread_self()->n_mutexes--;
     if (--mutex->depth == 0) {
         mutex->owner = NULL;
         thread_wake_all(&mutex->waiters);

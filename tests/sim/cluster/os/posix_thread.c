@@ -14,6 +14,7 @@ struct posix_thread {
     void *(*run)(void *argument);
     void *value; /* the argument, and then the result */
     struct wait_queue joiner;
+    bool is_released; /* it is joined or detached */
 };
 
 enum {
@@ -52,6 +53,9 @@ void posix_thread_finish(void)
             self->process->keys[key].destroy(value);
         }
     }
+    if (self->n_mutexes > 0) {
+        sim_fail("leak of locks", "the thread ends with %u", self->n_mutexes);
+    }
     if (self->posix != NULL) {
         self->posix->thread = NULL;
         thread_wake_all(&self->posix->joiner);
@@ -70,6 +74,7 @@ int posix_thread_start(pthread_t *ret_id,
     posix->value = argument;
     posix->thread = thread_start(process_self(), "thread", run_posix, posix);
     posix->thread->posix = posix;
+    process_self()->n_joinable++;
     *ret_id = (pthread_t)posix;
     thread_point(POINT_LOCK);
     return 0;
@@ -85,12 +90,16 @@ int sim_pthread_join(pthread_t id, void **ret_result)
     if (ret_result != NULL) {
         *ret_result = posix->value;
     }
-    return 0;
+    return sim_pthread_detach(id);
 }
 
 int sim_pthread_detach(pthread_t id)
 {
-    (void)id;
+    struct posix_thread *posix = (struct posix_thread *)id;
+
+    assert(!posix->is_released);
+    posix->is_released = true;
+    process_self()->n_joinable--;
     return 0;
 }
 

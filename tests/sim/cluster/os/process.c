@@ -116,7 +116,7 @@ static void run_main(void *context)
         argc++;
     }
     optind = 0; /* the programs parse their options before they first wait */
-    process_exit(entry(argc, process->argv));
+    process_return(entry(argc, process->argv));
 }
 
 struct process *process_run(struct machine *machine,
@@ -263,6 +263,21 @@ void process_exit(int status)
     end(process_self(), status);
     thread_sleep(0);
     abort();
+}
+
+void process_return(int status)
+{
+    struct process *process = process_self();
+
+    if (status == 0) {
+        if (process->n_joinable > 0) {
+            sim_fail("leak of threads", "%u are neither joined nor detached",
+                     process->n_joinable);
+        }
+        files_check_closed(process);
+        heap_check_leaks(process);
+    }
+    process_exit(status);
 }
 
 void process_kill(struct process *process)

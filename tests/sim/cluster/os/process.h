@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <sys/types.h>
 
+#include "tests/sim/cluster/os/heap.h"
 #include "tests/sim/cluster/os/machine.h"
 #include "tests/sim/cluster/os/thread.h"
 #include "tests/sim/cluster/run/seed.h"
@@ -49,6 +50,8 @@ struct process {
     const char *entry;   /* borrowed: the name of its main function, or NULL */
     char **argv;         /* owned */
     char *environment[PROCESS_VARIABLES_MAX + 1];
+    struct heap heap;
+    unsigned n_joinable; /* threads */
     FILE *out;
     FILE *err;
     size_t output_size;
@@ -108,6 +111,10 @@ void process_pause_at(struct process *process,
                       enum point point,
                       unsigned n,
                       int64_t until_ns);
+
+/* End the current process as by a return from main(). With status 0, it must
+ * have released its threads, files and memory. */
+_Noreturn void process_return(int status);
 
 /* write(2) of the current process to descriptor 1 or 2. */
 ssize_t process_write(int fd, const void *bytes, size_t size);

@@ -36,6 +36,7 @@ struct thread {
     } state;
     bool is_queued;
     bool has_timed_out;
+    unsigned n_mutexes; /* that it holds */
     uint64_t number;
     struct timer timeout;
     LIST_ENTRY(thread) in_queue;

@@ -89,19 +89,24 @@ void trace(enum trace_topic topic, const char *format, ...)
     }
 }
 
+void report_frame(const void *address)
+{
+    Dl_info info;
+
+    if (dladdr(address, &info) != 0) {
+        (void)fprintf(out, "= frame %#tx %s\n",
+                      (const char *)address - (char *)info.dli_fbase - 1,
+                      image_original(info.dli_fname));
+    }
+}
+
 void report_stack(void)
 {
     void *frames[FRAMES_MAX];
     int n = backtrace(frames, FRAMES_MAX);
 
     for (int i = 1; i < n; i++) {
-        Dl_info info;
-
-        if (dladdr(frames[i], &info) != 0) {
-            (void)fprintf(out, "= frame %#tx %s\n",
-                          (char *)frames[i] - (char *)info.dli_fbase - 1,
-                          image_original(info.dli_fname));
-        }
+        report_frame(frames[i]);
     }
 }
 

@@ -23,8 +23,9 @@ bool is_traced(enum trace_topic topic);
 /* Print a line, after the time and the current process and thread. */
 PRINTF_LIKE(2) void trace(enum trace_topic topic, const char *format, ...);
 
-/* Print the calling thread's stack. */
+/* Print the calling thread's stack, or one return address. */
 void report_stack(void);
+void report_frame(const void *address);
 
 /* Add to the hash by which two runs are compared. */
 void report_hash(uint64_t value);
