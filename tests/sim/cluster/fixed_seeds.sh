@@ -4,7 +4,8 @@ set -u
 here=$(dirname "$0")
 status=0
 while read -a arguments; do # a backslash continues a line
-    "$here/../../../scripts/simulate" --build "$1" --jobs 1 --no-reduce --counts "${arguments[@]}" | grep -v '^ '
+    "$here/../../../scripts/simulate" --build "$1" --jobs 1 --no-reduce --counts --set=run.tolerant=0 \
+        "${arguments[@]}" | grep -v '^ '
     [ "${PIPESTATUS[0]}" -eq 0 ] || status=1
 done < <(grep '^[^#]' "$here/seeds")
 exit $status

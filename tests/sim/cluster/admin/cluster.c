@@ -36,10 +36,12 @@ static void choose_coding(unsigned n_nodes)
         c->k + (choose_flag("shape.writes_all", 10) ? c->m : c->m > 0);
     c->unit = 4096u << choose("shape.unit_shift", 0, 6);
     c->n_replicas = n_nodes < 3 ? 1 : 3;
-    if (n_nodes >= 5 && choose_flag("shape.five_replicas", 50)) {
+    if (n_nodes >= 5 &&
+        choose_flag("shape.five_replicas", run_is_tolerant() ? 85 : 50)) {
         c->n_replicas = 5;
     }
     c->n_needed = MAX(c->k + c->m, c->n_replicas);
+    c->n_fewest = c->n_needed;
     c->may_need_all = c->min_write == c->k + c->m;
 }
 
@@ -48,6 +50,7 @@ static void choose_settings(void)
     struct sim_cluster *c = &sim_cluster;
 
     c->has_keys = choose_flag("shape.keys", 40);
+    c->is_strict = choose_flag("setting.strict_policy", 25);
     c->dead_after_ns = choose_scale("setting.dead_after", 3, 40) * SECOND;
     c->orphan_after_ns = choose_scale("setting.orphan_after", 10, 40) * SECOND;
     c->rewrite_after_ns = choose_scale("setting.rewrite_after", 1, 20) * SECOND;
@@ -77,7 +80,7 @@ static char *print_cluster_conf(void)
                   "rewrite_after = %" PRId64 "\nscrub_period = %" PRId64 "\n",
                   c->dead_after_ns / SECOND, c->orphan_after_ns / SECOND,
                   c->rewrite_after_ns / SECOND, c->scrub_period_ns / SECOND);
-    if (choose_flag("setting.strict_policy", 25)) {
+    if (c->is_strict) {
         (void)fputs("strict_policy = yes\n", file);
     }
     for (unsigned i = 0; i < c->n_nodes; i++) {
@@ -200,6 +203,18 @@ unsigned cluster_size(void)
         n += cluster_has(&sim_cluster.nodes[i]);
     }
     return n;
+}
+
+unsigned cluster_nodes_on(const struct machine *machine)
+{
+    unsigned nodes = 0;
+
+    for (unsigned i = 0; i < MIN(sim_cluster.n_nodes, NODES_MAX); i++) {
+        nodes |= machine == NULL || sim_cluster.nodes[i].machine == machine
+                     ? 1u << i
+                     : 0;
+    }
+    return nodes;
 }
 
 struct sim_node *cluster_pick(struct rng *rng)

@@ -41,6 +41,10 @@ struct sim_cluster {
     unsigned n_shards;
     unsigned n_replicas;
     bool has_keys;
+    bool is_strict; /* `strict_policy` at first */
+
+    /* The fewest nodes that a policy may have to write to. */
+    unsigned n_fewest;
 
     /* The nodes that the replicas and the widest policy so far need. */
     unsigned n_needed;
@@ -76,5 +80,8 @@ void cluster_wipe(const struct sim_node *node);
 bool cluster_has(const struct sim_node *node);
 unsigned cluster_size(void);
 
-/* One of these nodes. */
+/* The nodes of a machine, or of all for NULL, with a bit for each index. */
+unsigned cluster_nodes_on(const struct machine *machine);
+
+/* A node that the cluster has. */
 struct sim_node *cluster_pick(struct rng *rng);

@@ -1,5 +1,5 @@
 /* Faults of one connection of a node, while the other connections between the
- * same machines work. As for a link, the event is one of the node's machine. */
+ * same machines work. The event is one of that node. */
 #include <sys/param.h>
 
 #include "tests/sim/cluster/admin/faults.h"
@@ -24,12 +24,11 @@ struct plan {
 static bool inject(struct plan plan, struct rng *rng)
 {
     const struct sim_node *node = fault_pick_node(rng);
-    const struct machine *machine = node->machine;
     struct connection *connection =
         connection_pick(node->process, plan.connections, rng);
     char name[CONNECTION_TEXT_SIZE];
 
-    if (connection == NULL ||
+    if (connection == NULL || !permit_node(node, EVENT_NETWORK) ||
         !connection_add_fault(connection, plan.kind,
                               now_ns() + MIN(PACKET_WAIT_NS, actions_left_ns()),
                               rng)) {
@@ -38,7 +37,7 @@ static bool inject(struct plan plan, struct rng *rng)
     connection_describe(connection, name);
     trace(TRACE_STEPS, "fault: %s of %s", plan.what, name);
     if (plan.is_permanent) {
-        struct event *event = event_begin(EVENT_NETWORK, machine);
+        struct event *event = event_begin_on(EVENT_NETWORK, node);
         bool is_closed =
             connection_await_close(connection, now_ns() + DETECTION_NS);
 
@@ -46,7 +45,10 @@ static bool inject(struct plan plan, struct rng *rng)
         trace(TRACE_STEPS, "fault ends: %s of %s, which %s", plan.what, name,
               is_closed ? "is closed" : "stays open");
     } else {
-        fault_last(EVENT_NETWORK, machine, rng);
+        struct event *event = event_begin_on(EVENT_NETWORK, node);
+
+        action_sleep(fault_length_ns(rng));
+        event_end(event);
         connection_remove_fault(connection);
         trace(TRACE_STEPS, "fault ends: %s of %s", plan.what, name);
     }

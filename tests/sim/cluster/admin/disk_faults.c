@@ -33,12 +33,15 @@ static bool impair(enum disk_fault fault,
     const struct sim_node *node = fault_pick_node(rng);
     struct disk *disk = pick_disk(node, rng);
 
+    if (!permit_node(node, kinds)) {
+        return false;
+    }
     if (fault_catch(node->process, rng)) {
         process_resume(node->process);
     }
     trace(TRACE_STEPS, "fault: %s is %s", path_of(node, disk), state);
     disk_begin_fault(disk, fault, rng);
-    fault_last(kinds, node->machine, rng);
+    fault_last_on(kinds, node, rng);
     trace(TRACE_STEPS, "fault ends: %s is %s", path_of(node, disk), state);
     disk_end_fault(disk, fault);
     return true;
@@ -79,7 +82,7 @@ static bool fail_during_start(struct rng *rng)
     struct process *process;
     struct event *event;
 
-    if (!service_is_up(node)) {
+    if (!service_is_up(node) || !permit_node(node, EVENT_DISK_FAILING)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: node %u is killed", node->id);
@@ -90,7 +93,7 @@ static bool fail_during_start(struct rng *rng)
         process_resume(process);
     }
     trace(TRACE_STEPS, "fault: %s is dead for a moment", path_of(node, disk));
-    event = event_begin(EVENT_DISK_FAILING | EVENT_NODE_POWER, node->machine);
+    event = event_begin_on(EVENT_DISK_FAILING | EVENT_NODE_POWER, node);
     disk_begin_fault(disk, DISK_DEAD, rng);
     action_sleep(rng_scale(rng, 10 * MICROSECOND, 50 * MILLISECOND));
     disk_end_fault(disk, DISK_DEAD);
@@ -101,11 +104,15 @@ static bool fail_during_start(struct rng *rng)
 /* All disks are left with about the same space. */
 static bool fill_cluster(struct rng *rng)
 {
-    struct event *event = event_begin(EVENT_DISK_FULL, NULL);
     const struct rng shared = { rng_next(rng) };
     unsigned n_nodes = sim_cluster.n_nodes;
     struct disk *disks[NODES_MAX];
+    struct event *event;
 
+    if (run_is_tolerant()) {
+        return false;
+    }
+    event = event_begin(EVENT_DISK_FULL, NULL);
     trace(TRACE_STEPS, "fault: all nodes are full");
     for (unsigned i = 0; i < n_nodes; i++) {
         struct rng same = shared;
@@ -168,8 +175,9 @@ static bool destroy(enum damage_type type, unsigned kinds, struct rng *rng)
     const struct sim_node *node = fault_pick_node(rng);
     struct disk *disk =
         kinds == FILE_SEGMENT ? node->disk : pick_disk(node, rng);
-    bool is_survived = kinds == FILE_SEGMENT ? audit_permits_block_loss(node)
-                                             : audit_permits_loss(node);
+    bool is_survived = permit_node(node, EVENT_DAMAGE) &&
+                       (kinds == FILE_SEGMENT ? audit_permits_block_loss(node)
+                                              : audit_permits_loss(node));
     const struct damage *damage =
         is_survived ? disk_damage(disk, type, spare_identity(node, kinds), rng)
                     : NULL;
@@ -181,7 +189,7 @@ static bool destroy(enum damage_type type, unsigned kinds, struct rng *rng)
     trace(TRACE_STEPS, "fault: %s in %s at %" PRIu64,
           type == DAMAGE_ROT ? "flipped bit" : "bad sector", damage->path,
           damage->offset);
-    event = event_begin(EVENT_DAMAGE, node->machine);
+    event = event_begin_on(EVENT_DAMAGE, node);
     while (damage->gone_ns == NEVER && actions_left_ns() > 0) {
         action_sleep(SECOND);
     }
@@ -216,14 +224,15 @@ static bool replace(struct rng *rng)
     const struct sim_node *node = fault_pick_node(rng);
     struct disk *disk = pick_disk(node, rng);
 
-    if (node->process == NULL || !audit_permits_loss(node)) {
+    if (node->process == NULL || !permit_node(node, LOSS_EVENTS) ||
+        !audit_permits_loss(node)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: %s is replaced", path_of(node, disk));
     service_hold(node);
     process_kill(node->process);
     disk_replace(disk);
-    fault_last(LOSS_EVENTS, node->machine, rng);
+    fault_last_on(LOSS_EVENTS, node, rng);
     service_release(node);
     return true;
 }
@@ -234,18 +243,18 @@ static bool lose_node(struct rng *rng)
     struct event *event;
 
     if (!service_is_up(node) || cluster_size() < sim_cluster.n_nodes ||
-        (cluster_size() <= sim_cluster.n_needed &&
+        (!run_is_tolerant() && cluster_size() <= sim_cluster.n_needed &&
          actions_left_ns() > SHORTAGE_NS) ||
-        !audit_permits_loss(node)) {
+        !permit_node(node, LOSS_EVENTS) || !audit_permits_loss(node)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: node %u is lost", node->id);
     node->is_lost = true;
     process_kill(node->process);
     cluster_wipe(node);
-    event_end(event_begin(LOSS_EVENTS, node->machine));
-    event = event_begin(EVENT_NODE_DOWN, node->machine);
-    action_sleep(NEVER);
+    event_end(event_begin_on(LOSS_EVENTS, node));
+    event = event_begin_on(EVENT_NODE_DOWN, node);
+    fault_await_last_end();
     event_end(event);
     return true;
 }

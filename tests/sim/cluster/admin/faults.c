@@ -7,13 +7,23 @@
 #define CATCH_NS     SECOND
 #define MONTH_NS     (SECOND * 3600 * 24 * 30)
 
+/* In a tolerant run. With a failover, that still leaves a client its session.
+ */
+#define CLIENT_FAULT_NS (2 * SECOND)
+
+#define PERMANENT_ONE_IN 8u
+
 static struct {
     int64_t gap_ns;         /* between faults of the network */
     uint64_t calm_percent;  /* of the spells */
     uint64_t storm_percent; /* of the others: their faults are anywhere */
     uint64_t long_one_in;
     int64_t brief_ns_max;
+    int64_t permanent_ns; /* from when faults of nodes may be permanent */
 } weather;
+
+static bool has_ended;
+static struct wait_queue ended;
 
 static struct rng spell_rng(const char *name)
 {
@@ -31,8 +41,15 @@ struct sim_node *fault_pick_node(struct rng *rng)
 {
     struct rng spell = spell_rng("storm");
     bool is_storm = rng_below(&spell, 100) < weather.storm_percent;
+    struct sim_node *node = cluster_pick(is_storm ? rng : &spell);
 
-    return cluster_pick(is_storm ? rng : &spell);
+    /* Most other nodes would get no permit. */
+    for (unsigned i = 0; is_storm && permits_victims() != 0 && i < 4; i++) {
+        node = (permits_victims() & 1u << (node->id - 1)) != 0
+                   ? node
+                   : cluster_pick(rng);
+    }
+    return node;
 }
 
 struct mount *fault_pick_mount(struct rng *rng)
@@ -47,11 +64,51 @@ int64_t fault_length_ns(struct rng *rng)
                : rng_scale(rng, 5 * MILLISECOND, weather.brief_ns_max);
 }
 
+void fault_await_last_end(void)
+{
+    action_sleep(NEVER);
+    while (run_is_tolerant() && !has_ended) {
+        (void)thread_wait(&ended, NEVER);
+    }
+}
+
+void faults_end_permanent(void)
+{
+    has_ended = true;
+    thread_wake_all(&ended);
+}
+
+void fault_await_end(struct rng *rng)
+{
+    int64_t length_ns = fault_length_ns(rng);
+
+    if (now_ns() >= weather.permanent_ns && rng_one_in(rng, PERMANENT_ONE_IN)) {
+        trace(TRACE_STEPS, "that fault is permanent");
+        report_count("permit.permanent");
+        fault_await_last_end();
+    }
+    action_sleep(length_ns);
+}
+
 void fault_last(unsigned kinds, const struct machine *machine, struct rng *rng)
 {
     struct event *event = event_begin(kinds, machine);
 
-    action_sleep(fault_length_ns(rng));
+    if (run_is_tolerant() && cluster_nodes_on(machine) == 0) {
+        int64_t length_ns = fault_length_ns(rng);
+
+        action_sleep(MIN(length_ns, CLIENT_FAULT_NS));
+    } else {
+        fault_await_end(rng);
+    }
+    event_end(event);
+}
+
+void fault_last_on(unsigned kinds, const struct sim_node *node, struct rng *rng)
+{
+    struct event *event = event_begin_on(kinds, node);
+
+    fault_await_end(rng);
     event_end(event);
 }
 
@@ -68,13 +125,29 @@ bool fault_catch(struct process *process, struct rng *rng)
     return process->is_alive;
 }
 
+static const struct sim_node *find_node(const struct process *process)
+{
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        if (sim_cluster.nodes[i].process == process) {
+            return &sim_cluster.nodes[i];
+        }
+    }
+    return NULL;
+}
+
 bool fault_pause(struct process *process, unsigned kinds, struct rng *rng)
 {
+    const struct sim_node *node = find_node(process);
+
     if (!fault_catch(process, rng)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: %s is paused", process->name);
-    fault_last(kinds, process->machine, rng);
+    if (node != NULL) {
+        fault_last_on(kinds, node, rng);
+    } else {
+        fault_last(kinds, process->machine, rng);
+    }
     trace(TRACE_STEPS, "fault ends: %s is paused", process->name);
     process_resume(process);
     return true;
@@ -111,8 +184,10 @@ static void choose_weather(void)
 {
     weather.gap_ns = choose_scale("weather.gap_ms", 60, 250) * MILLISECOND *
                      (choose_flag("weather.mild", 12) ? 30 : 1);
+    weather.permanent_ns = NEVER;
     weather.calm_percent = choose("weather.calm_percent", 10, 40);
-    weather.storm_percent = choose("weather.storm_percent", 0, 60);
+    weather.storm_percent =
+        choose("weather.storm_percent", 0, 60) + (run_is_tolerant() ? 30 : 0);
     weather.long_one_in =
         choose_scale("weather.long_gap_s", 8, 80) * SECOND / weather.gap_ns + 1;
     weather.brief_ns_max =
@@ -125,7 +200,7 @@ void faults_disturb_formation(void)
                                       80 * MILLISECOND, true, NULL };
 
     choose_weather();
-    if (choose_flag(lane.name, 15)) {
+    if (!run_is_tolerant() && choose_flag(lane.name, 30)) {
         actions_init(now_ns() + FORMATION_NS);
         actions_start(&lane);
         actions_await();
@@ -147,15 +222,20 @@ void faults_start(void)
     const struct action_lane blackouts = { "fault.blackouts", blackout_faults,
                                            SECOND / 2, false, NULL };
 
+    if (run_is_tolerant() && choose_flag("weather.permanent", 75)) {
+        weather.permanent_ns =
+            now_ns() +
+            actions_left_ns() / 100 * choose("weather.permanent_from", 30, 90);
+    }
     for (size_t i = 0; i < sizeof lanes / sizeof *lanes; i++) {
         if (choose_flag(lanes[i].name, 80)) {
             actions_start(&lanes[i]);
         }
     }
-    if (choose_flag(sessions.name, 30)) {
+    if (!run_is_tolerant() && choose_flag(sessions.name, 40)) {
         actions_start(&sessions);
     }
-    if (choose_flag(blackouts.name, 15)) {
+    if (!run_is_tolerant() && choose_flag(blackouts.name, 20)) {
         actions_start(&blackouts);
     }
 }

@@ -5,13 +5,17 @@
 
 #include "tests/sim/cluster/admin/action.h"
 #include "tests/sim/cluster/admin/cluster.h"
-#include "tests/sim/cluster/admin/history.h"
+#include "tests/sim/cluster/admin/permit.h"
 #include "tests/sim/cluster/mount/mount.h"
 #include "tests/sim/cluster/run/report.h"
 
 /* Call both, in this order. The first returns once its faults have ended. */
 void faults_disturb_formation(void);
 void faults_start(void);
+
+/* In a tolerant run, some faults of nodes are *permanent*: they outlast the
+ * other actions, until this call. */
+void faults_end_permanent(void);
 
 /* ------------------------------------------------- for the tables of faults */
 
@@ -31,6 +35,13 @@ int64_t fault_length_ns(struct rng *rng);
 
 /* Record an event of history.h, and wait for as long as a fault lasts. */
 void fault_last(unsigned kinds, const struct machine *machine, struct rng *rng);
+void fault_last_on(unsigned kinds,
+                   const struct sim_node *node,
+                   struct rng *rng);
+
+/* Only wait, for as long as a fault of nodes lasts, or a permanent one. */
+void fault_await_end(struct rng *rng);
+void fault_await_last_end(void);
 
 /* Pause a process, if possible in the middle of some work. Returns false if it
  * is NULL or has ended. */

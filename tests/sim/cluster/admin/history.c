@@ -9,6 +9,7 @@
 struct event {
     unsigned kinds;
     const struct machine *machine; /* borrowed */
+    const struct sim_node *node;   /* borrowed; NULL: all of the machine */
     int64_t begin_ns;
     int64_t end_ns; /* NEVER while it is active */
     STAILQ_ENTRY(event) link;
@@ -21,8 +22,16 @@ struct event *event_begin(unsigned kinds, const struct machine *machine)
 {
     struct event *event = sim_alloc(sizeof *event);
 
-    *event = (struct event){ kinds, machine, now_ns(), NEVER, { NULL } };
+    *event = (struct event){ kinds, machine, NULL, now_ns(), NEVER, { NULL } };
     STAILQ_INSERT_TAIL(&events, event, link);
+    return event;
+}
+
+struct event *event_begin_on(unsigned kinds, const struct sim_node *node)
+{
+    struct event *event = event_begin(kinds, node->machine);
+
+    event->node = node;
     return event;
 }
 
@@ -56,17 +65,18 @@ bool events_between(unsigned kinds,
     return false;
 }
 
-bool events_change_between(unsigned kinds, int64_t from_ns, int64_t to_ns)
+unsigned events_nodes(unsigned kinds, int64_t from_ns, int64_t to_ns)
 {
+    unsigned nodes = 0;
+
     for (const struct event *event = STAILQ_FIRST(&events);
          event != NULL && event->begin_ns <= to_ns;
          event = STAILQ_NEXT(event, link)) {
-        int64_t last_ns =
-            event->end_ns <= to_ns ? event->end_ns : event->begin_ns;
-
-        if (matches(event, kinds, NULL) && last_ns >= from_ns) {
-            return true;
+        if (matches(event, kinds, NULL) && event->end_ns >= from_ns) {
+            nodes |= event->node != NULL && event->node->id <= NODES_MAX
+                         ? 1u << (event->node->id - 1)
+                         : cluster_nodes_on(event->machine);
         }
     }
-    return false;
+    return nodes;
 }

@@ -3,7 +3,7 @@
  * caller adds the time that the cluster may take to recover. */
 #pragma once
 
-#include "tests/sim/cluster/os/machine.h"
+#include "tests/sim/cluster/admin/cluster.h"
 
 enum event_kind {
     EVENT_NODE_DOWN = 1 << 0,   /* for any reason, or paused */
@@ -39,6 +39,7 @@ struct event;
 
 /* `kinds` is a set of event_kind. `machine` is NULL if it affects several. */
 struct event *event_begin(unsigned kinds, const struct machine *machine);
+struct event *event_begin_on(unsigned kinds, const struct sim_node *node);
 void event_end(struct event *event);
 
 /* Whether an event of one of the `kinds` was active at some time from `from_ns`
@@ -48,5 +49,5 @@ bool events_between(unsigned kinds,
                     int64_t from_ns,
                     int64_t to_ns);
 
-/* Whether an event of one of the `kinds` has begun or ended in that time. */
-bool events_change_between(unsigned kinds, int64_t from_ns, int64_t to_ns);
+/* The nodes that such events have affected, with a bit for each index. */
+unsigned events_nodes(unsigned kinds, int64_t from_ns, int64_t to_ns);

@@ -53,10 +53,15 @@ static bool kill_mount(struct rng *rng)
     struct mount *mount =
         catch_mount(rng_scale(rng, 3 * MILLISECOND, SECOND), rng);
     struct process *process = mount != NULL ? mount->process : NULL;
-    bool kills_all = rng_one_in(rng, 5);
+    bool kills_all = rng_one_in(rng, 5) && !run_is_tolerant();
     struct event *event;
 
     if (mount == NULL) {
+        return false;
+    }
+    if ((run_is_tolerant() && !mount->options.respawn) ||
+        !permit_client(mount)) {
+        process_resume(process);
         return false;
     }
     trace(TRACE_STEPS, "fault: %s is killed%s", mount->name,
@@ -72,13 +77,16 @@ static bool kill_mount(struct rng *rng)
 
 static bool cut_power(struct rng *rng)
 {
-    return fault_cut_power(fault_pick_mount(rng)->process, EVENT_MOUNT_DOWN,
-                           rng);
+    return !run_is_tolerant() && fault_cut_power(fault_pick_mount(rng)->process,
+                                                 EVENT_MOUNT_DOWN, rng);
 }
 
 static bool pause_mount(struct rng *rng)
 {
-    return fault_pause(fault_pick_mount(rng)->process, EVENT_MOUNT_PAUSED, rng);
+    const struct mount *mount = fault_pick_mount(rng);
+
+    return permit_client(mount) &&
+           fault_pause(mount->process, EVENT_MOUNT_PAUSED, rng);
 }
 
 /* The other mounts resume their work at the expiry. A return in the midst of
@@ -93,7 +101,9 @@ static void outlast_session(struct rng *rng)
 static bool suspend(struct rng *rng)
 {
     const struct mount *mount =
-        catch_mount(rng_scale(rng, MICROSECOND, 20 * MILLISECOND), rng);
+        run_is_tolerant()
+            ? NULL
+            : catch_mount(rng_scale(rng, MICROSECOND, 20 * MILLISECOND), rng);
     struct process *process = mount != NULL ? mount->process : NULL;
     struct event *event;
 
@@ -139,7 +149,8 @@ static bool replace_process(struct rng *rng, bool upgrades)
     struct event *event;
     bool is_done;
 
-    if (mount->kind == MOUNT_GATEWAY || !mount->is_up) {
+    if (mount->kind == MOUNT_GATEWAY || !mount->is_up ||
+        !permit_client(mount)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: %s is to be %s", mount->name,
@@ -165,9 +176,12 @@ static bool remount(struct rng *rng)
 static bool evict(struct rng *rng)
 {
     struct mount *mount = fault_pick_mount(rng);
-    struct event *event =
-        event_begin(EVENT_EVICTION | EVENT_MOUNT_DOWN, mount->machine);
+    struct event *event;
 
+    if (run_is_tolerant()) {
+        return false;
+    }
+    event = event_begin(EVENT_EVICTION | EVENT_MOUNT_DOWN, mount->machine);
     (void)gabion_run(EVICT_NS, "mounts evict %s", mount->machine->name);
     action_sleep(fault_length_ns(rng));
     mount_kill_all(mount);

@@ -47,13 +47,17 @@ static bool disturb(const char *what,
     struct link_fault both[2] = { fault, fault };
     const char *arrow = is_one_way ? "->" : "<->";
     uint64_t first = rng_below(rng, 2);
+    const struct mount *client = NULL;
 
     if (!rng_one_in(rng, 3)) {
         ends[1] = get_machine((unsigned)rng_below(rng, count_machines()));
     } else if (rng_one_in(rng, 4)) {
-        ends[0] = fault_pick_mount(rng)->machine;
+        client = fault_pick_mount(rng);
+        ends[0] = client->machine;
     }
-    if (ends[0] == ends[1]) {
+    if (ends[0] == ends[1] ||
+        !(client != NULL ? permit_client(client)
+                         : permit_host(ends[0], EVENT_NETWORK))) {
         return false;
     }
     both[0].from = both[1].to = ends[first];
@@ -102,12 +106,11 @@ static bool delay(struct rng *rng)
     return disturb("delay", fault, rng_one_in(rng, 2), rng);
 }
 
-/* The console reaches both sides. */
-static bool partition(struct rng *rng)
+/* `sides` has a bit for each machine. The console reaches both sides. */
+static void split(uint64_t sides, struct rng *rng)
 {
     unsigned n = count_machines();
     struct link_fault *faults = sim_alloc(sizeof *faults * n * n);
-    uint64_t sides = 1 + rng_below(rng, (UINT64_C(1) << n) - 2);
     size_t n_faults = 0;
     char *names;
     size_t size;
@@ -132,19 +135,30 @@ static bool partition(struct rng *rng)
     trace(TRACE_STEPS, "fault ends: partition of%s", names);
     free(names);
     free(faults);
+}
+
+static bool partition(struct rng *rng)
+{
+    if (run_is_tolerant()) {
+        return false;
+    }
+    split(1 + rng_below(rng, (UINT64_C(1) << count_machines()) - 2), rng);
     return true;
 }
 
 static bool reset(struct rng *rng)
 {
-    struct process *process = rng_one_in(rng, 2)
-                                  ? fault_pick_node(rng)->process
-                                  : fault_pick_mount(rng)->process;
+    const struct sim_node *node =
+        rng_one_in(rng, 2) ? fault_pick_node(rng) : NULL;
+    const struct mount *client = fault_pick_mount(rng);
+    struct process *process = node != NULL ? node->process : client->process;
     const struct machine *other =
         rng_one_in(rng, 3) ? NULL : cluster_pick(rng)->machine;
     unsigned n_connections;
 
-    if (!fault_catch(process, rng)) {
+    if (!(node != NULL ? permit_node(node, EVENT_NETWORK)
+                       : permit_client(client)) ||
+        !fault_catch(process, rng)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: reset %s <-> %s", process->name, name_of(other));

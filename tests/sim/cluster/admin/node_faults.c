@@ -8,13 +8,14 @@ static bool kill_node(struct rng *rng)
 {
     const struct sim_node *node = fault_pick_node(rng);
 
-    if (!fault_catch(node->process, rng)) {
+    if (!permit_node(node, EVENT_NODE_DOWN) ||
+        !fault_catch(node->process, rng)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: node %u is killed", node->id);
     service_hold(node);
     process_kill(node->process);
-    fault_last(EVENT_NODE_DOWN, node->machine, rng);
+    fault_last_on(EVENT_NODE_DOWN, node, rng);
     service_release(node);
     return true;
 }
@@ -24,7 +25,8 @@ static bool kill_then_cut_power(struct rng *rng)
 {
     const struct sim_node *node = fault_pick_node(rng);
 
-    if (!fault_catch(node->process, rng)) {
+    if (!permit_host(node->machine, POWER_EVENTS) ||
+        !fault_catch(node->process, rng)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: node %u is killed", node->id);
@@ -39,13 +41,13 @@ static bool restart_node(struct rng *rng)
     const struct sim_node *node = fault_pick_node(rng);
     struct event *event;
 
-    if (!service_is_up(node)) {
+    if (!service_is_up(node) || !permit_node(node, EVENT_NODE_DOWN)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: node %u is stopped", node->id);
-    event = event_begin(EVENT_NODE_DOWN, node->machine);
+    event = event_begin_on(EVENT_NODE_DOWN, node);
     service_stop(node);
-    action_sleep(fault_length_ns(rng));
+    fault_await_end(rng);
     service_release(node);
     event_end(event);
     return true;
@@ -58,6 +60,7 @@ static bool kill_too_many(struct rng *rng)
     const struct sim_node *first = cluster_pick(rng);
     const struct sim_node *killed[NODES_MAX];
     struct event *events[NODES_MAX];
+    unsigned nodes = 0;
     unsigned n = 0;
 
     for (unsigned i = 0;
@@ -68,6 +71,7 @@ static bool kill_too_many(struct rng *rng)
 
         if (cluster_has(node)) {
             killed[n++] = node;
+            nodes |= 1u << (node->id - 1);
         }
     }
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
@@ -76,12 +80,13 @@ static bool kill_too_many(struct rng *rng)
             return false;
         }
     }
-    if (n == 0 || n > sim_cluster.n_replicas / 2 || sim_cluster.min_write < 3) {
+    if (n == 0 || n > sim_cluster.n_replicas / 2 || sim_cluster.min_write < 3 ||
+        !permit_nodes(nodes, EVENT_NODE_DOWN)) {
         return false;
     }
     for (unsigned i = 0; i < n; i++) {
         trace(TRACE_STEPS, "fault: node %u is killed", killed[i]->id);
-        events[i] = event_begin(EVENT_NODE_DOWN, killed[i]->machine);
+        events[i] = event_begin_on(EVENT_NODE_DOWN, killed[i]);
         service_hold(killed[i]);
         process_kill(killed[i]->process);
     }
@@ -95,12 +100,18 @@ static bool kill_too_many(struct rng *rng)
 
 static bool pause_node(struct rng *rng)
 {
-    return fault_pause(fault_pick_node(rng)->process, EVENT_NODE_DOWN, rng);
+    const struct sim_node *node = fault_pick_node(rng);
+
+    return permit_node(node, EVENT_NODE_DOWN) &&
+           fault_pause(node->process, EVENT_NODE_DOWN, rng);
 }
 
 static bool cut_host(struct rng *rng)
 {
-    return fault_cut_power(fault_pick_node(rng)->process, POWER_EVENTS, rng);
+    const struct sim_node *node = fault_pick_node(rng);
+
+    return permit_host(node->machine, POWER_EVENTS) &&
+           fault_cut_power(node->process, POWER_EVENTS, rng);
 }
 
 /* Cut the power of the machines that are on. Returns their number, with those
@@ -125,7 +136,7 @@ static bool cut_together(unsigned n_clients, struct rng *rng)
     struct event *clients_down = NULL;
     unsigned n = 0;
 
-    if (!fault_catch(cluster_pick(rng)->process, rng)) {
+    if (run_is_tolerant() || !fault_catch(cluster_pick(rng)->process, rng)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: all hosts%s lose power",
@@ -189,7 +200,7 @@ static bool step_clock(struct rng *rng)
     }
     return (!sim_cluster.needs_right_time ||
             2 * n_wrong <= sim_cluster.n_hosts) &&
-           fault_step_clock(machine, rng);
+           permit_host(machine, EVENT_CLOCK) && fault_step_clock(machine, rng);
 }
 
 const struct action node_faults[] = {

@@ -4,6 +4,7 @@
 
 #include "tests/sim/cluster/admin/administrator.h"
 #include "tests/sim/cluster/admin/backups.h"
+#include "tests/sim/cluster/admin/distance.h"
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/audit/audit.h"
@@ -37,6 +38,7 @@ static void begin_phase(const char *name, int64_t planned_ns)
 static void prepare(void)
 {
     begin_phase("preparation", 0);
+    permits_choose();
     cluster_form();
     mounts_set_seeds(sim_cluster.seeds);
     mounts_start();
@@ -54,11 +56,18 @@ static void work_under_faults(void)
     begin_phase("work", length_ns);
     actions_init(end_ns);
     audit_start(end_ns);
+    distance_begin();
     work_start(end_ns);
     features_start(end_ns);
     administrator_start();
     faults_start();
     listeners_disturb();
+    if (run_is_tolerant()) {
+        action_sleep(NEVER);
+        work_finish();
+        faults_end_permanent();
+    }
+    distance_end();
     actions_await();
 }
 
@@ -67,7 +76,9 @@ static void recover(void)
     begin_phase("recovery", 0);
     services_await();
     administrator_finish();
-    work_finish();
+    if (!run_is_tolerant()) {
+        work_finish();
+    }
     features_finish();
     listeners_stop();
     audit_recovery();

@@ -141,9 +141,9 @@ static void supervise(void *context)
               status);
         check_end(service);
         if (status != 0) {
-            event_end(event_begin(EVENT_NODE_KILLED, node->machine));
+            event_end(event_begin_on(EVENT_NODE_KILLED, node));
         }
-        down = event_begin(EVENT_NODE_DOWN, node->machine);
+        down = event_begin_on(EVENT_NODE_DOWN, node);
         if (status != PROCESS_EXECUTES || service->n_holds > 0 ||
             ++service->n_executions > EXECUTIONS_MAX) {
             service->n_executions = 0;

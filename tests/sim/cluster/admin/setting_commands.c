@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "tests/sim/cluster/admin/administrator.h"
-#include "tests/sim/cluster/admin/cluster.h"
+#include "tests/sim/cluster/admin/permit.h"
 #include "tests/sim/cluster/workload/work.h"
 
 #define PARITY_MAX 3u
@@ -45,7 +45,8 @@ static struct coding draw_coding(unsigned m_min, struct rng *rng)
 
 bool setting_commands_set_policy(struct rng *rng)
 {
-    struct coding coding = draw_coding(1, rng);
+    struct coding coding =
+        draw_coding(run_is_tolerant() ? sim_cluster.m : 1, rng);
     bool compresses = rng_one_in(rng, 2);
     bool encrypts = rng_one_in(rng, 2) && sim_cluster.has_keys;
     bool is_recursive = !rng_one_in(rng, 4);
@@ -94,9 +95,12 @@ static bool limit_repair(struct rng *rng)
 
 static bool set_strictness(struct rng *rng)
 {
-    return administrator_change(gabion_start("config set strict_policy %s",
-                                             rng_one_in(rng, 2) ? "yes" : "no"),
-                                rng);
+    bool may_be_strict = sim_cluster.is_strict || !run_is_tolerant();
+
+    return administrator_change(
+        gabion_start("config set strict_policy %s",
+                     rng_one_in(rng, 2) && may_be_strict ? "yes" : "no"),
+        rng);
 }
 
 const struct action setting_commands[] = {

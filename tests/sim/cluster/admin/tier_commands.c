@@ -58,6 +58,7 @@ void tier_commands_prepare(void)
         (void)gabion_require(SETTLE_NS, "node class %u %s", n,
                              class_name(true));
     }
+    c->n_fewest = c->m + 1;
     c->may_need_all |= c->m < 2;
 }
 

@@ -12,6 +12,7 @@
 #include "tests/sim/cluster/disk/pages.h"
 #include "tests/sim/cluster/mount/hooks.h"
 #include "tests/sim/cluster/run/report.h"
+#include "tests/sim/cluster/workload/setbacks.h"
 
 REPLACE(pread64);
 REPLACE(preadv64v2);
@@ -101,6 +102,7 @@ ssize_t sim_write(int fd, const void *bytes, size_t size)
     if (fd == STDOUT_FILENO || fd == STDERR_FILENO) {
         damage_check_log(bytes, size);
         audit_note_log(bytes, size);
+        setbacks_note_log(bytes, size);
         return process_write(fd, bytes, size);
     }
     if (fusefs_is_device(fd)) {

@@ -82,6 +82,7 @@ static bool may_fail_on(const struct episode *episode,
 {
     const struct call whole = { .mount = mount,
                                 .begin_ns = episode->began_ns,
+                                .has_own_files = true,
                                 .is_change = true };
 
     switch (rc) {
@@ -89,7 +90,7 @@ static bool may_fail_on(const struct episode *episode,
         return error_may_be_hidden(&whole, NULL);
     case -ENOKEY: /* policies.md: a new key needs most nodes */
         return episode->feature == &feature_policy &&
-               redundancy_may_lack_blocks(episode->began_ns - AFTERMATH_NS);
+               redundancy_may_lack_nodes(episode->began_ns - AFTERMATH_NS);
     case -EAGAIN: /* failures.md, "No agreed time" */
         return mount->kind == MOUNT_GATEWAY && episode_has_faults(episode);
     default:

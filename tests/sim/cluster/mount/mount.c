@@ -8,6 +8,7 @@
 
 #include "fusefs/ops/flush_request.h"
 #include "fusefs/ops/upgrade_request.h"
+#include "tests/sim/cluster/admin/permit.h"
 #include "tests/sim/cluster/mount/kernel.h"
 #include "tests/sim/cluster/mount/life.h"
 #include "tests/sim/cluster/run/report.h"
@@ -120,7 +121,7 @@ struct mount *mount_new(const char *name, enum mount_kind kind)
                                              .attr_ns = SECOND };
     if (kind == MOUNT_PLAIN) {
         mount->life->option_text = sim_format("defaults");
-    } else {
+    } else if (!run_is_tolerant()) {
         mount->options.timeout_ns =
             choose_scale(key(mount, "timeout_s"), 4, 30) * SECOND;
     }

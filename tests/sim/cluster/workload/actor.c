@@ -68,6 +68,7 @@ bool actor_end(struct actor *actor,
                struct handle *handle,
                int rc)
 {
+    errors_count_excusable(call, handle);
     if (rc >= 0) {
         call_end(call, CALL_DONE);
         return true;
@@ -118,10 +119,9 @@ bool handle_sync(struct actor *actor, struct handle *handle)
     bool is_fenced = handle->is_fenced;
     int rc = sys_fsync(actor->program, handle->fd);
 
+    call->is_sync = true;
     if (!actor_end(actor, call, handle, rc)) {
         handle->clean_ns = now_ns();
-        handle->reported_ns = call->begin_ns;
-        handle->reported_error = rc;
         return false;
     }
     handle->synced_ns = call->begin_ns;

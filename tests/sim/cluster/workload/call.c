@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <sys/param.h>
 
-#include "tests/sim/cluster/admin/history.h"
+#include "tests/sim/cluster/admin/permit.h"
 #include "tests/sim/cluster/workload/contact.h"
 
 /* A request can outlast its call for as long as its session does. */
@@ -76,6 +76,22 @@ void call_mark_change(struct call *call)
     newest_change = call;
 }
 
+static void check_wait(const struct call *call)
+{
+    int64_t ns = call->end_ns - call->begin_ns;
+
+    if (!run_is_tolerant() || call->awaits_lock) {
+        return;
+    }
+    if (ns >= 5 * SECOND) {
+        report_count("calls.tolerated_wait.%02d_s", (int)(ns / SECOND / 5 * 5));
+    }
+    if (ns > TOLERATED_WAIT_NS) {
+        sim_fail("long wait", "%s: %s has taken %.1f s", call->mount->name,
+                 call->text, (double)ns / SECOND);
+    }
+}
+
 /* durability.md, "What is durable when" and "Leased directories". */
 void call_end(struct call *call, enum outcome outcome)
 {
@@ -84,6 +100,7 @@ void call_end(struct call *call, enum outcome outcome)
     assert(call->outcome == CALL_RUNNING);
     call->outcome = outcome;
     call->end_ns = call_tick();
+    check_wait(call);
     if (outcome != CALL_DONE || !call->is_change) {
         return;
     }
@@ -117,7 +134,8 @@ static bool may_be_stuck(const struct call *call)
 {
     int64_t from_ns = call->dirty_ns - AFTERMATH_NS;
 
-    return call->file != NULL && call->finished_ns == NEVER &&
+    return !run_is_tolerant() && call->file != NULL &&
+           call->finished_ns == NEVER &&
            (events_between(EVENT_DISK_FULL, NULL, from_ns, now_ns()) ||
             (now_ns() - call->dirty_ns >= call->mount->options.timeout_ns &&
              events_between(EVENT_OUTAGE | EVENT_MOUNT_PAUSED, NULL, from_ns,
@@ -259,15 +277,31 @@ bool calls_were_at_risk(void)
     return false;
 }
 
+int64_t calls_unreported_ns(const struct call *call,
+                            const struct inode *file,
+                            int64_t synced_ns)
+{
+    int64_t ns = call->begin_ns;
+
+    for (const struct call *old = newest_change; old != NULL;
+         old = old->older) {
+        if (old->file == file && call_shares_mount(old, call) &&
+            (old->is_at_risk || old->safe_ns > call->begin_ns)) {
+            ns = MIN(ns, MAX(old->begin_ns, synced_ns));
+        }
+    }
+    return ns;
+}
+
 bool calls_were_held_up(const struct call *call,
                         const struct inode *file,
                         int64_t limit_ns)
 {
     for (struct call *old = newest_change; old != NULL; old = old->older) {
         if (old->file != NULL && call_shares_mount(old, call) &&
+            (file == NULL || old->file == file) &&
             (call_is_at_risk(old) ||
-             (old->file == file &&
-              MIN(old->safe_ns, now_ns()) - old->dirty_ns >= limit_ns))) {
+             MIN(old->safe_ns, now_ns()) - old->dirty_ns >= limit_ns)) {
             return true;
         }
     }

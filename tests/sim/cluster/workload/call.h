@@ -35,6 +35,9 @@ struct call {
     enum outcome outcome;
     int64_t begin_ns;
     int64_t end_ns;
+    bool is_sync;       /* fsync(2) */
+    bool awaits_lock;   /* it may wait for as long as other programs like */
+    bool has_own_files; /* it stands for many calls, on files without a model */
 
     /* The rest is for changes. The caller sets the first group. */
     const struct inode *file; /* whose data it changes, which is not atomic */
@@ -104,8 +107,14 @@ void calls_age(void);
 /* Whether any change has been at risk. */
 bool calls_were_at_risk(void);
 
-/* Whether the mount of `call` has had any data at risk, or may have kept data
- * of `file` unsaved for `limit_ns`. `file` may be NULL. */
+/* Since when writeback of `file` on the mount of `call` may have failed without
+ * a report to a descriptor that was last synced at `synced_ns`. */
+int64_t calls_unreported_ns(const struct call *call,
+                            const struct inode *file,
+                            int64_t synced_ns);
+
+/* Whether the mount of `call` has had data of `file` at risk, or may have kept
+ * it unsaved for `limit_ns`. NULL stands for any file. */
 bool calls_were_held_up(const struct call *call,
                         const struct inode *file,
                         int64_t limit_ns);

@@ -1,43 +1,48 @@
+/* An error of a call needs an *excuse*: a sentence of the manual, and a
+ * condition that ties it to the call's mount, file and time. Most conditions
+ * have two parts. The history must have faults beyond the tolerance, and the
+ * mount itself must have met them, as contact.h and setbacks.h show. The first
+ * part alone would excuse nearly every call, because some fault is always
+ * active. The second alone would let the product excuse itself.
+ *
+ * scripts/check-docs checks that each sentence is still on its page. */
 #include "tests/sim/cluster/workload/errors.h"
 
 #include <errno.h>
 #include <sys/param.h>
 
-#include "tests/sim/cluster/admin/cluster.h"
-#include "tests/sim/cluster/admin/history.h"
+#include "tests/sim/cluster/admin/permit.h"
 #include "tests/sim/cluster/workload/contact.h"
 #include "tests/sim/cluster/workload/redundancy.h"
+#include "tests/sim/cluster/workload/setbacks.h"
 
-/* The leases of a dead mount last for 15 s, and longer after an election. */
-#define AFTERMATH_NS (30 * SECOND)
+/* A call *meets* a fault that has ended no longer than this before it. */
+#define MEETING_NS (2 * SECOND)
 
-/* A client may end its retries this much early, or notice a fault late. */
-#define SLACK_NS SECOND
+/* Until nodes and clients have noticed that a disk has room again. */
+#define ROOM_NS (10 * SECOND)
 
-static bool is_writer(const struct handle *handle)
+/* For which a mount protects the originals of lost data. */
+#define PROTECTION_NS (10 * SECOND)
+
+/* What is to be excused. All pointers are borrowed. */
+struct failure {
+    const struct call *call;
+    const struct mount *mount;
+    const struct handle *handle; /* NULL: a call by name */
+    const struct inode *inode;   /* of the handle, or NULL */
+    int64_t opened_ns;           /* the handle, or else the call's beginning */
+
+    /* It may report the failures of writeback since then. That is the call's
+     * beginning, unless the mount has had unsaved data of the file. */
+    int64_t dirty_ns;
+};
+
+static bool has_setback(const struct failure *f,
+                        enum setback kind,
+                        int64_t from_ns)
 {
-    return handle != NULL && (handle->flags & O_ACCMODE) != O_RDONLY;
-}
-
-/* durability.md, "Errors of writeback": a descriptor that can write also
- * reports older errors of its inode, until an fsync succeeds. */
-static int64_t unsynced_cause_ns(const struct call *call,
-                                 const struct handle *handle)
-{
-    return (is_writer(handle) ? handle->synced_ns : call->begin_ns) -
-           AFTERMATH_NS;
-}
-
-/* The same for an error that also ends when an fsync has reported it. */
-static int64_t unreported_cause_ns(const struct call *call,
-                                   const struct handle *handle,
-                                   int rc)
-{
-    int64_t from_ns = unsynced_cause_ns(call, handle);
-
-    return is_writer(handle) && handle->reported_error == rc
-               ? MAX(from_ns, handle->reported_ns - AFTERMATH_NS)
-               : from_ns;
+    return setback_last_ns(f->mount, kind) >= MAX(from_ns, 0);
 }
 
 static bool follows(unsigned kinds, int64_t from_ns)
@@ -45,130 +50,332 @@ static bool follows(unsigned kinds, int64_t from_ns)
     return events_between(kinds, NULL, from_ns, now_ns());
 }
 
-/* failures.md, "Full disks". */
-static bool may_lack_space(int64_t from_ns)
+static bool is_writer(const struct handle *handle)
 {
-    return follows(EVENT_DISK_FULL, from_ns) &&
-           redundancy_may_lack_nodes(from_ns);
+    return handle != NULL && (handle->flags & O_ACCMODE) != O_RDONLY;
 }
 
-/* mount.md, "Timeouts and `hard`". A call fails before its own time is over
- * only if it depends on an older block transfer, which an outage has held up.
+static bool stores(const struct failure *f)
+{
+    return f->call->is_change || f->call->is_sync || is_writer(f->handle);
+}
+
+/* ----------------------------------------------------------- the mount's end
  */
-static bool may_time_out(const struct call *call, int64_t from_ns)
-{
-    const struct mount_options *options = &call->mount->options;
-    int64_t limit_ns = options->timeout_ns - SLACK_NS;
-    int64_t first_try_ns = now_ns() - limit_ns;
 
-    return !options->hard && redundancy_may_stall(from_ns, limit_ns) &&
-           (call->begin_ns <= first_try_ns ||
-            events_between(EVENT_OUTAGE, NULL, from_ns, first_try_ns));
+static bool has_crashed(const struct failure *f)
+{
+    return !f->mount->is_up || f->mount->lost_ns >= f->opened_ns;
 }
 
-/* Nodes that are down, slow or cut off lose no blocks. Those that lose power
- * lose only blocks that their writer still has. */
-static bool may_lack_blocks(const struct call *call,
-                            const struct handle *handle)
+static bool respawns_in_outage(const struct failure *f)
 {
-    int64_t from_ns = unsynced_cause_ns(call, handle);
+    const struct mount *mount = f->mount;
 
-    return follows(EVENT_DISK_FAILING | EVENT_DAMAGE, from_ns) &&
-           redundancy_may_lack_blocks(from_ns);
+    return mount->n_respawns > 0 && !mount->options.hard &&
+           contact_first_ns(mount) >= f->call->begin_ns &&
+           follows(EVENT_DELAY & ~EVENT_MOUNT_DOWN,
+                   mount->crashed_ns - MEETING_NS);
 }
 
-/* durability.md, "Errors of writeback": data that was refused or has timed out
- * may be discarded. So may data whose blocks have become orphans
- * (design/repair.md). */
-static bool may_report_discard(const struct call *call,
-                               const struct handle *handle,
-                               int64_t from_ns)
+static bool is_evicted(const struct failure *f)
+{
+    return events_between(EVENT_EVICTION, f->mount->machine, f->opened_ns,
+                          now_ns());
+}
+
+/* ----------------------------------------------------------------- timeouts */
+
+static int64_t patience_ns(const struct failure *f)
+{
+    return f->mount->options.timeout_ns - TIMEOUT_SLACK_NS;
+}
+
+static bool has_waited(const struct failure *f)
+{
+    return !f->mount->options.hard &&
+           now_ns() - f->call->begin_ns >= patience_ns(f) &&
+           redundancy_may_stall(f->call->begin_ns, patience_ns(f));
+}
+
+/* Returns when a request of the mount last timed out with a cause, or -1. */
+static int64_t find_timeout_ns(const struct failure *f)
+{
+    int64_t ns = setback_last_ns(f->mount, SETBACK_TIMEOUT);
+
+    return ns >= 0 && !f->mount->options.hard &&
+                   redundancy_may_stall(ns - patience_ns(f), patience_ns(f))
+               ? ns
+               : -1;
+}
+
+static bool follows_timeout(const struct failure *f)
+{
+    int64_t ns = find_timeout_ns(f);
+
+    return ns >= 0 && has_setback(f, SETBACK_UNREACHED, f->call->begin_ns) &&
+           redundancy_stays_exceeded(ns, f->call->begin_ns);
+}
+
+static bool has_stalled_data(const struct failure *f)
+{
+    return find_timeout_ns(f) >= f->dirty_ns;
+}
+
+/* -------------------------------------------------------------------- disks */
+
+static bool lacks_space(const struct failure *f)
+{
+    return stores(f) &&
+           has_setback(f, SETBACK_SPACE, f->dirty_ns - MEETING_NS) &&
+           follows(EVENT_DISK_FULL, f->dirty_ns - ROOM_NS) &&
+           redundancy_may_lack_nodes(f->dirty_ns);
+}
+
+static bool lacks_blocks(const struct failure *f)
+{
+    return has_setback(f, SETBACK_READ, f->call->begin_ns);
+}
+
+static bool has_unstored_data(const struct failure *f)
+{
+    return stores(f) && has_setback(f, SETBACK_PUT, f->dirty_ns) &&
+           follows(EVENT_DISK_FAILING, f->dirty_ns - MEETING_NS) &&
+           redundancy_may_lack_nodes(f->dirty_ns);
+}
+
+/* ------------------------------------------------------------- lost changes */
+
+/* Data is also discarded once its blocks have become orphans. */
+static bool has_discarded(const struct failure *f,
+                          const struct inode *file,
+                          int64_t from_ns)
 {
     int64_t limit_ns =
-        MIN(call->mount->options.timeout_ns, sim_cluster.orphan_after_ns) -
-        SLACK_NS;
+        MIN(patience_ns(f), sim_cluster.orphan_after_ns - TIMEOUT_SLACK_NS);
 
-    if (handle == NULL && !call->is_change) {
-        return false;
-    }
-    return may_lack_space(from_ns) ||
-           (follows(EVENT_OUTAGE, from_ns) &&
-            redundancy_may_stall(from_ns, limit_ns) &&
-            ((call->is_change && now_ns() - call->begin_ns >= limit_ns) ||
-             calls_were_held_up(call, handle != NULL ? handle->inode : NULL,
-                                limit_ns)));
+    return has_setback(f, SETBACK_DISCARD, from_ns) &&
+           (f->call->has_own_files
+                ? redundancy_may_stall(f->call->begin_ns, limit_ns)
+                : calls_were_held_up(f->call, file, limit_ns));
 }
 
-/* durability.md, "Conflicts after a pause" and "Expired locks". No fsync ends a
- * fence, or brings back a file that was removed during the pause. */
-static bool may_report_expiry(const struct call *call,
-                              const struct handle *handle)
+static bool has_discarded_data(const struct failure *f)
 {
-    int64_t from_ns = unsynced_cause_ns(call, handle);
-
-    if (handle != NULL && !is_writer(handle)) {
-        from_ns = handle->opened_ns - AFTERMATH_NS;
-    } else if (handle != NULL && handle->inode != NULL &&
-               (handle->inode->was_locked ||
-                inode_may_be_removed(handle->inode, 0))) {
-        from_ns = 0;
-    }
-    return contact_may_have_expired(call->mount, from_ns);
+    return stores(f) && (f->inode != NULL || f->call->has_own_files) &&
+           has_discarded(f, f->inode, f->dirty_ns);
 }
 
-/* durability.md, "Conflicts after a pause": another mount's late removal makes
- * later writes to the file fail. */
-static bool may_report_late_removal(const struct call *call,
-                                    const struct handle *handle)
+static bool protects_originals(const struct failure *f)
 {
-    return is_writer(handle) && handle->inode != NULL &&
-           inode_may_be_removed_late(handle->inode, call->mount);
+    int64_t from_ns = f->call->begin_ns - PROTECTION_NS;
+
+    return f->call->is_change && (has_discarded(f, NULL, from_ns) ||
+                                  contact_may_have_expired(f->mount, from_ns));
+}
+
+static bool has_expired_meanwhile(const struct failure *f)
+{
+    return contact_may_have_expired(f->mount, f->dirty_ns);
+}
+
+static bool syncs_after_expiry(const struct failure *f)
+{
+    return f->call->is_sync &&
+           contact_may_have_expired(f->mount,
+                                    MAX(f->opened_ns, f->handle->synced_ns));
+}
+
+/* Another descriptor may have the lock. No fsync ends a fence. */
+static bool is_fenced(const struct failure *f)
+{
+    return f->inode != NULL && f->inode->was_locked &&
+           contact_may_have_expired(f->mount, stores(f) ? 0 : f->opened_ns);
+}
+
+/* The session had kept the inode, or has not created it. */
+static bool has_lost_file(const struct failure *f)
+{
+    return f->inode != NULL &&
+           contact_may_have_expired(f->mount, f->opened_ns) &&
+           inode_may_be_gone(f->inode, -ESTALE);
+}
+
+static bool is_removed_late(const struct failure *f)
+{
+    return is_writer(f->handle) && f->inode != NULL &&
+           inode_may_be_removed_late(f->inode, f->mount);
+}
+
+/* ---------------------------------------------------------------- the table */
+
+#define EXCUSE(applies, page, sentence, ...)   \
+    {                                          \
+#applies, applies, page ": " sentence, \
+        {                                      \
+            __VA_ARGS__                        \
+        }                                      \
+    }
+
+static const struct excuse {
+    const char *name;
+    bool (*applies)(const struct failure *failure);
+    const char *source;
+    int errors[4]; /* 0 ends them */
+} excuses[] = {
+    EXCUSE(has_crashed,
+           "mount.md",
+           "Without `respawn`, or if the parent is killed too, all calls fail "
+           "with `ENOTCONN`.",
+           ENOTCONN),
+    EXCUSE(respawns_in_outage,
+           "mount.md",
+           "Calls fail with `ENOTCONN` until it is back.",
+           ENOTCONN),
+    EXCUSE(is_evicted,
+           "clients.md",
+           "Its programs get errors: `EACCES` at first, then `EIO`",
+           EACCES,
+           EIO),
+    EXCUSE(has_waited,
+           "mount.md",
+           "A call that cannot reach the cluster fails with `ETIMEDOUT`",
+           ETIMEDOUT),
+    EXCUSE(has_stalled_data,
+           "durability.md",
+           "The next `write`, `close` or `fsync` of the file reports an error "
+           "of background writeback.",
+           ETIMEDOUT),
+    EXCUSE(follows_timeout,
+           "mount.md",
+           "once a call has timed out because too few nodes are reachable, "
+           "later calls that need them fail at once",
+           ETIMEDOUT),
+    EXCUSE(lacks_space, "mount.md", "full nodes give `ENOSPC`", ENOSPC),
+    EXCUSE(lacks_blocks,
+           "mount.md",
+           "Lost or damaged data still gives `EIO`",
+           EIO),
+    EXCUSE(has_unstored_data,
+           "durability.md",
+           "The next `write`, `close` or `fsync` of the file reports an error "
+           "of background writeback.",
+           EIO),
+    EXCUSE(has_discarded_data,
+           "durability.md",
+           "If data was discarded, the next `fsync` also fails on every "
+           "descriptor that was open at the time",
+           EIO),
+    EXCUSE(has_expired_meanwhile,
+           "durability.md",
+           "A mount that is cut off for 15 s loses its locks**, and its "
+           "programs get `EIO`.",
+           EIO),
+    EXCUSE(protects_originals,
+           "durability.md",
+           "for 10 s, removing, replacing or truncating a file with data fails "
+           "with `EIO`.",
+           EIO),
+    EXCUSE(syncs_after_expiry,
+           "durability.md",
+           "the next `fsync` on each of its descriptors fails with `EIO`.",
+           EIO),
+    EXCUSE(is_fenced,
+           "durability.md",
+           "Until the close that would have released the lock, every change of "
+           "the file on that mount fails with `EIO`",
+           EIO),
+    EXCUSE(has_lost_file,
+           "durability.md",
+           "A mount that is cut off or paused for more than 15 seconds loses "
+           "its leases.",
+           EIO,
+           ESTALE,
+           ENOENT),
+    EXCUSE(is_removed_late,
+           "durability.md",
+           "If that other mount then writes to the file, its `fsync` and "
+           "`close` fail with `EIO`.",
+           EIO),
+};
+
+#define ANY_ERROR 0
+
+static bool covers(const struct excuse *excuse, int error)
+{
+    for (const int *e = excuse->errors; *e != 0; e++) {
+        if (*e == error || error == ANY_ERROR) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static const struct excuse *find_excuse(const struct call *call,
+                                        const struct handle *handle,
+                                        int error)
+{
+    struct failure f = { call, call->mount,    handle,
+                         NULL, call->begin_ns, call->begin_ns };
+
+    if (run_is_tolerant()) {
+        return NULL;
+    }
+    if (handle != NULL) {
+        f.inode = handle->inode;
+        f.opened_ns = handle->fd >= 0 ? handle->opened_ns : call->begin_ns;
+    }
+    if (f.inode != NULL && stores(&f)) {
+        f.dirty_ns = calls_unreported_ns(call, f.inode, handle->synced_ns);
+    }
+    /* A mount reports it as ETIMEDOUT (client/api/fs_whole.h). */
+    if (error == EHOSTUNREACH && call->mount->kind == MOUNT_GATEWAY) {
+        error = ETIMEDOUT;
+    }
+    for (size_t i = 0; i < sizeof excuses / sizeof *excuses; i++) {
+        if (covers(&excuses[i], error) && excuses[i].applies(&f)) {
+            return &excuses[i];
+        }
+    }
+    return NULL;
+}
+
+static bool use(const struct excuse *excuse)
+{
+    if (excuse != NULL) {
+        report_count("excuse.%s", excuse->name);
+        trace(TRACE_STEPS, "excused by %s", excuse->source);
+    }
+    return excuse != NULL;
 }
 
 bool error_is_allowed(const struct call *call,
                       const struct handle *handle,
                       int rc)
 {
-    const struct mount *mount = call->mount;
-    int64_t since_ns = handle != NULL ? handle->opened_ns : call->begin_ns;
-    int64_t recent_ns = call->begin_ns - AFTERMATH_NS;
-    int64_t from_ns = unreported_cause_ns(call, handle, rc);
-
-    switch (-rc) {
-    case ENOTCONN: /* mount.md, "After a crash" */
-        return !mount->is_up || mount->lost_ns >= since_ns ||
-               follows(EVENT_MOUNT_DOWN, recent_ns) ||
-               (mount->n_respawns > 0 && follows(EVENT_DELAY, recent_ns));
-    case ENOSPC:
-        return may_lack_space(from_ns);
-    case ETIMEDOUT:
-        return may_time_out(call, from_ns);
-    case EHOSTUNREACH: /* client/api/fs_whole.h */
-        return mount->kind == MOUNT_GATEWAY && may_time_out(call, from_ns);
-    case ESTALE: /* durability.md, "Conflicts after a pause" */
-    case ENOENT:
-        return handle != NULL && contact_may_have_expired(mount, since_ns);
-    case EACCES: /* clients.md, "Evicting a mount" */
-        return events_between(EVENT_EVICTION, mount->machine, since_ns,
-                              now_ns());
-    case EIO:
-        return may_report_expiry(call, handle) ||
-               may_report_late_removal(call, handle) ||
-               may_lack_blocks(call, handle) ||
-               may_report_discard(call, handle, from_ns);
-    default:
-        return false;
-    }
+    return rc < 0 && use(find_excuse(call, handle, -rc));
 }
 
 bool error_may_be_hidden(const struct call *call, const struct handle *handle)
 {
-    static const int errors[] = { ENOTCONN, ENOSPC, ETIMEDOUT, EIO };
+    return use(find_excuse(call, handle, ANY_ERROR));
+}
 
-    for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
-        if (error_is_allowed(call, handle, -errors[i])) {
-            return true;
-        }
+void errors_count_excusable(const struct call *call,
+                            const struct handle *handle)
+{
+    const struct excuse *excuse;
+
+    if (!follows(EVENT_ANY_FAULT, call->begin_ns - MEETING_NS)) {
+        return;
     }
-    return false;
+    report_count("calls.in_faults.%s",
+                 run_is_tolerant() ? "tolerant" : "harsh");
+    excuse = find_excuse(call, handle, ANY_ERROR);
+    if (excuse != NULL) {
+        report_count("calls.excusable.%s", excuse->name);
+    }
+    if (excuse != NULL && find_excuse(call, handle, EIO) != NULL) {
+        report_count("calls.may_get_eio");
+    }
 }

@@ -119,6 +119,7 @@ static struct claim *acquire(struct actor *actor,
                     wanted.is_exclusive ? "exclusive" : "shared",
                     wanted.is_flock ? "flock" : "lock", handle->inode->tag,
                     wanted.span.first, wanted.span.end);
+    claim->call->awaits_lock = command == F_SETLKW;
     claim->ended_ns = NEVER;
     claim->older = newest;
     newest = claim;

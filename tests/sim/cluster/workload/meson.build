@@ -3,6 +3,7 @@ sim_sources += files(
   'attributes.c',
   'call.c',
   'cell.c',
+  'cold.c',
   'contact.c',
   'data.c',
   'documents.c',
@@ -12,6 +13,7 @@ sim_sources += files(
   'locks.c',
   'names.c',
   'redundancy.c',
+  'setbacks.c',
   'snapshots.c',
   'stamp.c',
   'steps.c',
@@ -20,4 +22,4 @@ sim_sources += files(
   'walk.c',
   'work.c',
 )
-image_sources += files('heartbeats.c')
+image_sources += files('image_requests.c')

@@ -4,7 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/cluster/admin/action.h"
 #include "tests/sim/cluster/run/lane.h"
+#include "tests/sim/cluster/workload/cold.h"
 #include "tests/sim/cluster/workload/data.h"
 #include "tests/sim/cluster/workload/documents.h"
 #include "tests/sim/cluster/workload/locks.h"
@@ -33,6 +35,7 @@ struct runner {
 
 static struct runner *newest;
 static int64_t work_end_ns;
+static struct mount *cold;
 
 /* Programs on several machines often act at once, as after a barrier. */
 static int64_t beat_ns;
@@ -154,6 +157,7 @@ static void prepare(struct actor *actor)
 void work_prepare(void)
 {
     complete(mounts_get(0), prepare);
+    cold = mount_new("cold", MOUNT_PLAIN);
 }
 
 static void age_calls(void *context)
@@ -163,6 +167,13 @@ static void age_calls(void *context)
         thread_sleep(SECOND);
         calls_age();
     }
+}
+
+/* The steps of a lane come in bursts, which would all meet the same faults. */
+static void read_cold(struct actor *actor)
+{
+    action_sleep(rng_scale(&actor->rng, SECOND, 8 * SECOND));
+    cold_read_all(actor);
 }
 
 void work_start(int64_t end_ns)
@@ -181,6 +192,8 @@ void work_start(int64_t end_ns)
     if (choose_flag("op.snapshot", 35)) {
         start(mounts_get(1), snapshots_step, length_ns / 5);
     }
+    /* Its reads end the other mounts' leases, so some seeds have few. */
+    start(cold, read_cold, length_ns / choose_scale("work.cold_walks", 2, 16));
     (void)thread_start(NULL, "age", age_calls, NULL);
 }
 
@@ -222,6 +235,10 @@ void work_finish(void)
     }
     await_all();
     complete(mounts_get(0), locks_take_all);
+    complete(cold, cold_read_all);
+    if (mount_unmount(cold) != 0) {
+        sim_fail("unmount fails", "%s", cold->name);
+    }
 }
 
 /* What the first pass finds constrains the second. */

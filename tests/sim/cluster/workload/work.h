@@ -20,8 +20,9 @@ void work_prepare(void);
  * `end_ns`. */
 void work_start(int64_t end_ns);
 
-/* Once the faults have ended: wait until the programs have closed their files,
- * and check that calls succeed again on every mount. Both have a bound. */
+/* Once any faults that are left are within the tolerance: wait until the
+ * programs have closed their files, and check that calls succeed again on every
+ * mount. Both have a bound. */
 void work_finish(void);
 
 /* Read every name, file and snapshot through `mount`, and compare them with the
