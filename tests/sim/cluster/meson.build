@@ -16,6 +16,7 @@ subdir('patterns')
 subdir('scale')
 subdir('server')
 subdir('audit')
+subdir('durable')
 subdir('undone')
 
 image_parts = [static_library('image_own', image_sources, dependencies: [storaged, fusefs])]

@@ -14,6 +14,11 @@ static inline uint32_t little32(const uint8_t *bytes)
     return le32toh(value);
 }
 
+static inline uint64_t little64(const uint8_t *bytes)
+{
+    return (uint64_t)little32(bytes + 4) << 32 | little32(bytes);
+}
+
 static inline uint32_t big32(const uint8_t *bytes)
 {
     return __builtin_bswap32(little32(bytes));

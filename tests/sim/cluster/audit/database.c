@@ -1,36 +1,17 @@
-/* The write-ahead log is described in https://sqlite.org/fileformat.html, and
- * the checksums of pages in docs/design/integrity.md. */
+/* docs/design/integrity.md describes the checksums of pages. */
 #include "tests/sim/cluster/audit/database.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
-#include "tests/sim/cluster/audit/bytes.h"
+#include "tests/sim/cluster/audit/wal.h"
 #include "tests/sim/cluster/disk/disk.h"
 #include "tests/sim/cluster/run/report.h"
-
-#define PAGE         ((size_t)4096)
-#define LOG_HEADER   32u
-#define FRAME_HEADER 24u
-#define FRAME        (FRAME_HEADER + PAGE)
 
 struct content {
     uint8_t *bytes; /* owned; NULL: there is no such file */
     size_t size;
 };
-
-static void add_to_sums(uint32_t sums[2], const uint8_t *bytes, size_t size)
-{
-    uint32_t first = sums[0];
-    uint32_t second = sums[1];
-
-    for (size_t i = 0; i < size; i += 8) {
-        first += little32(bytes + i) + second;
-        second += little32(bytes + i + 4) + first;
-    }
-    sums[0] = first;
-    sums[1] = second;
-}
 
 /* The end of the log's last commit, or 0. */
 static size_t find_end(const struct content *log)
@@ -39,15 +20,12 @@ static size_t find_end(const struct content *log)
     size_t end = 0;
 
     if (log->size >= LOG_HEADER) {
-        add_to_sums(sums, log->bytes, LOG_HEADER - sizeof sums);
+        wal_add_to_sums(sums, log->bytes, LOG_HEADER - sizeof sums);
     }
     for (size_t at = LOG_HEADER; at + FRAME <= log->size; at += FRAME) {
         const uint8_t *frame = log->bytes + at;
 
-        add_to_sums(sums, frame, 8);
-        add_to_sums(sums, frame + FRAME_HEADER, PAGE);
-        if (big32(frame) == 0 || sums[0] != big32(frame + 16) ||
-            sums[1] != big32(frame + 20)) {
+        if (!wal_add_frame(sums, frame)) {
             break;
         }
         end = big32(frame + 4) != 0 ? at + FRAME : end;

@@ -7,6 +7,7 @@
 
 #include "tests/sim/cluster/disk/file_io.h"
 #include "tests/sim/cluster/disk/journal.h"
+#include "tests/sim/cluster/durable/hooks.h"
 #include "tests/sim/cluster/run/report.h"
 
 #define UMASK 022u
@@ -229,6 +230,7 @@ int sim_linkat(int from_dir,
         rc = S_ISDIR(from.vnode->mode) ? -EPERM : check_new(&to, S_IFREG);
     }
     if (rc == 0) {
+        durable_before_rename(&from, &to);
         journal_link(&to, from.vnode);
     }
     return call_result("link", to_path, rc);
@@ -294,6 +296,7 @@ static int move(const struct place *from, const struct place *to)
     rc = to->vnode != NULL ? check_removal(to, S_ISDIR(from->vnode->mode))
                            : io_check_writable(to->dir->volume);
     if (rc == 0) {
+        durable_before_rename(from, to);
         journal_rename(from, to);
     }
     return rc;

@@ -72,6 +72,7 @@ static struct damage *inflict(struct vnode *file,
     }
     pages_evict(file, folio, folio + folio_size);
     file->n_damages++;
+    file->was_damaged = true;
     file->version = ++disk->version;
     return damage;
 }

@@ -33,6 +33,9 @@ struct disk {
     struct wait_queue hung;  /* DISK_HUNG */
     uint64_t failure_one_in; /* DISK_FLAKY */
 
+    uint64_t n_failed_syncs;
+    int64_t refused_ns; /* when a write last lacked space, or 0 */
+
     int64_t idle_ns; /* when all requests so far are complete */
     int64_t busy_ns;
     uint64_t n_requests[N_REQUESTS];

@@ -5,6 +5,7 @@
 
 #include "tests/sim/cluster/disk/damage.h"
 #include "tests/sim/cluster/disk/pages.h"
+#include "tests/sim/cluster/durable/hooks.h"
 
 #define READ_AHEAD_SIZE (128u << 10)
 
@@ -268,9 +269,13 @@ ssize_t io_write(struct description *description,
         return rc;
     }
     end = fitting_end(file, offset, offset + size);
+    if (end < offset + size) {
+        file->volume->disk->refused_ns = now_ns();
+    }
     if (end == offset) {
         return -ENOSPC;
     }
+    durable_before_write(file, iov->iov_base, iov->iov_len, offset);
     damage_note_write(file, offset, end); /* parts may share a sector */
     for (uint64_t at = offset; at < end; at += iov->iov_len, iov++) {
         pages_write(file, iov->iov_base, MIN(iov->iov_len, end - at), at);
@@ -297,7 +302,9 @@ int io_sync(struct description *description)
     rc = device_request(file->volume, REQUEST_WRITE, pages_dirty_size(file));
     if (rc == 0) {
         pages_store(file, version, size);
+        file->synced = MAX(file->synced, version);
     } else {
+        file->volume->disk->n_failed_syncs++;
         pages_write_back(file, rc);
     }
     if (description->n_reported != file->n_errors) {
@@ -314,6 +321,7 @@ int io_truncate(struct vnode *file, uint64_t size)
     int rc = begin_change(file, size < file->size ? size : 0, 0);
 
     if (rc == 0) {
+        durable_before_truncate(file, size);
         pages_truncate(file, size);
     }
     return rc;
@@ -324,6 +332,7 @@ int io_punch(struct vnode *file, uint64_t from, uint64_t end)
     int rc = begin_change(file, from, end);
 
     if (rc == 0) {
+        durable_before_punch(file, from, end);
         pages_punch(file, from, end);
     }
     return rc;

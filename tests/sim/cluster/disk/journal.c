@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "tests/sim/cluster/durable/hooks.h"
 #include "tests/sim/cluster/run/report.h"
 
 /* What is needed to undo a change. Those of one version are atomic. */
@@ -64,6 +65,9 @@ static void set_name(const struct place *place,
 
 void journal_link(const struct place *place, struct vnode *vnode)
 {
+    if (vnode == NULL) {
+        durable_before_unlink(place->vnode);
+    }
     set_name(place, vnode, ++place->dir->volume->disk->version);
 }
 
@@ -92,6 +96,9 @@ void journal_commit(struct volume *volume, uint64_t version)
 {
     struct change **link = &volume->journal;
 
+    if (version == UINT64_MAX) {
+        volume->synced = volume->disk->version;
+    }
     while (*link != NULL && (*link)->version > version) {
         link = &(*link)->next;
     }
@@ -139,4 +146,5 @@ void journal_cut_power(struct volume *volume)
     LIST_FOREACH (file, &volume->vnodes, link) {
         pages_cut_power(file);
     }
+    volume->synced = volume->disk->version;
 }

@@ -16,7 +16,8 @@ void journal_rename(const struct place *from, const struct place *to);
 /* Takes over the pages of `cut`. */
 void journal_cut(struct vnode *file, const struct cut *cut);
 
-/* Commit the changes up to this version of the disk. */
+/* Commit the changes up to this version of the disk. UINT64_MAX syncs all
+ * directories. */
 void journal_commit(struct volume *volume, uint64_t version);
 
 /* Lose a random part of all that is not durable, and empty the page cache. */

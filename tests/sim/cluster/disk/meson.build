@@ -11,6 +11,7 @@ sim_sources += files(
   'file_io.c',
   'files.c',
   'journal.c',
+  'kept.c',
   'pages.c',
   'vnode.c',
 )

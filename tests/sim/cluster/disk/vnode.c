@@ -97,10 +97,16 @@ static struct entry **find_entry(struct vnode *dir, const char *name)
     return link;
 }
 
+const struct entry *vnode_entry(struct vnode *dir, const char *name)
+{
+    return *find_entry(dir, name);
+}
+
 void vnode_set_entry(struct vnode *dir, const char *name, struct vnode *vnode)
 {
     struct entry **link = find_entry(dir, name);
     struct entry *old = *link;
+    uint64_t version = old != NULL ? old->version : dir->volume->disk->version;
 
     if (old != NULL) {
         *link = old->next;
@@ -114,7 +120,10 @@ void vnode_set_entry(struct vnode *dir, const char *name, struct vnode *vnode)
         memcpy(entry->name, name, strlen(name) + 1);
         entry->vnode = vnode;
         entry->next = *link;
+        entry->version = version;
         *link = entry;
+        free(vnode->name);
+        vnode->name = sim_format("%s", entry->name);
         vnode->parent = dir;
         vnode->n_links++;
         vnode_account(vnode);

@@ -16,12 +16,15 @@ struct volume {
     uint64_t n_created;
     uint64_t n_allocated;   /* pages */
     struct change *journal; /* owned: uncommitted changes, the newest first */
+    uint64_t
+        synced; /* the version up to which all names are kept: see kept.h */
     struct timer writeback;
 };
 
 struct entry {
     struct vnode *vnode; /* counted */
     struct entry *next;  /* owned */
+    uint64_t version;    /* of the disk, since when the name exists */
     char name[];
 };
 
@@ -29,13 +32,15 @@ struct entry {
 struct vnode {
     struct volume *volume; /* borrowed */
     struct vnode *parent;  /* borrowed: the directory of its latest name */
+    char *name;            /* owned: its latest one, or NULL */
     ino_t ino;
     mode_t mode;
     int64_t born_ns; /* by the machine's wall clock */
     int64_t changed_ns;
     uint64_t version; /* of the disk, at its last change */
     uint64_t
-        journaled; /* the version up to which its sync commits the journal */
+        journaled;   /* the version up to which its sync commits the journal */
+    uint64_t synced; /* its version when its last successful sync began */
     struct xattr *xattrs; /* owned */
     LIST_ENTRY(vnode) link;
 
@@ -60,9 +65,14 @@ struct vnode {
     unsigned n_errors;   /* of writeback */
     unsigned n_reported; /* how many of them a sync has returned */
     unsigned n_damages;
+    bool was_damaged;
     uint8_t *memory;          /* owned: the content, once it has been mapped */
     struct range_lock *locks; /* owned */
     struct wait_queue unlocked;
+
+    /* Both are owned by durable/, and NULL at first. */
+    struct stored_segment *segment;
+    struct kept_db *database;
 
     /* In /proc and /sys: returns the content at each open(2). */
     char *(*generate)(const void *context);
@@ -90,6 +100,9 @@ void vnode_account(struct vnode *vnode);
 /* Let a name refer to `vnode`, or remove it if that is NULL. Only the journal
  * calls this. */
 void vnode_set_entry(struct vnode *dir, const char *name, struct vnode *vnode);
+
+/* Returns NULL if the directory has no such name. */
+const struct entry *vnode_entry(struct vnode *dir, const char *name);
 
 /* The root of what is mounted on it, or else itself. */
 struct vnode *vnode_cross(struct vnode *vnode);

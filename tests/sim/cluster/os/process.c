@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "tests/sim/cluster/disk/hooks.h"
+#include "tests/sim/cluster/durable/hooks.h"
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/os/image.h"
 #include "tests/sim/cluster/run/report.h"
@@ -259,6 +260,9 @@ static void end(struct process *process, int status)
 
 void process_exit(int status)
 {
+    if (status == 0) {
+        durable_before_success();
+    }
     process_leave();
     end(process_self(), status);
     thread_sleep(0);
