@@ -57,6 +57,11 @@ MUST_CHECK int call_step_begin(struct session *session, enum call_step step);
 /* Whether an earlier process has left an outcome for call_step_begin(). */
 bool call_step_is_inherited(struct session *session, enum call_step step);
 
+/* The value that the earlier process has recorded with that outcome, even if
+ * the step was not done; or 0. */
+uint64_t call_step_inherited_value(struct session *session,
+                                   enum call_step step);
+
 /* End the step. Returns `rc`, or 0 for STEP_WAS_DONE. */
 MUST_CHECK int call_step_end(int rc);
 

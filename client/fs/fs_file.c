@@ -281,6 +281,27 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
                                                                        : rc;
 }
 
+/* A shard frees a file without a name, with all its committed data, unless a
+ * session holds it. If this client may have failed to hold the file, a sync
+ * that has nothing left to commit must ask the shard. */
+static int check_not_freed(struct fs_file *handle)
+{
+    uint64_t n_lost =
+        __atomic_load_n(&handle->client->n_lost, __ATOMIC_RELAXED);
+    Gabion__Attr unused;
+    int rc;
+
+    if (n_lost == handle->n_sessions_lost &&
+        inode_info(handle->inode).may_open_orphan) {
+        return 0;
+    }
+    rc = fs_attr_fetch(handle->client, handle->inode, &unused);
+    if (rc == 0) {
+        handle->n_sessions_lost = n_lost;
+    }
+    return rc == -ENOENT ? -EIO : rc;
+}
+
 int fs_sync_file(struct fs_file *handle)
 {
     bool has_loss = atomic_exchange(&handle->has_loss, false);
@@ -300,7 +321,8 @@ int fs_sync_file(struct fs_file *handle)
     if (file_check_losses(handle->file, &handle->file_losses) || has_loss) {
         return -EIO;
     }
-    return rc != 0 ? rc : fs_check_locks(handle);
+    rc = rc != 0 ? rc : fs_check_locks(handle);
+    return rc != 0 ? rc : check_not_freed(handle);
 }
 
 int fs_fsync(struct fs_file *file)

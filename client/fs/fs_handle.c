@@ -27,6 +27,8 @@ int fs_new_handle(struct client *client,
     handle->inode = inode;
     handle->flags = flags;
     handle->error_seq = leases_error_seq(client->leases);
+    handle->n_sessions_lost =
+        __atomic_load_n(&client->n_lost, __ATOMIC_RELAXED);
     rc = inode_open(inode, &handle->file);
     if (rc == 0 && (flags & FS_OPEN_EXEC) != 0) {
         rc = inode_program_begin(inode);

@@ -22,6 +22,8 @@ struct fs_file {
     _Atomic bool is_writer SAVED_AS(is_writer); /* see fs_note_writer() */
     _Atomic bool is_broken SAVED_AS(is_broken); /* see fs_break_handle() */
     _Atomic bool is_unchecked REBUILT; /* inherited, and its file may be gone */
+    /* The client's `n_lost` when the file was last known to exist. */
+    _Atomic uint64_t n_sessions_lost REBUILT;
     struct file_lock_holder locks;
     struct lock_scope scope;
     pthread_mutex_t record_lock; /* orders the calls of fs_record_handle() */

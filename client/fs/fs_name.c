@@ -12,6 +12,7 @@
 #include "proto/wire.h"
 
 #include "client/fs/fs_impl.h"
+#include "client/inode/inode_handover.h"
 #include "client/inode/layout_cache.h"
 #include "client/quota/quotas.h"
 
@@ -254,6 +255,8 @@ int fs_create_inode(const struct fs_caller *caller,
                     struct inode **ret_inode,
                     Gabion__Attr *ret_attr)
 {
+    uint64_t inherited =
+        call_step_inherited_value(caller->client->session, STEP_CREATE);
     int rc = call_step_begin(caller->client->session, STEP_CREATE);
 
     if (rc == 0) {
@@ -269,6 +272,9 @@ int fs_create_inode(const struct fs_caller *caller,
         inode_name_set(*ret_inode, body->parent, DRAFT_NAME);
         inode_begin_draft(*ret_inode);
         quotas_note_nameless(caller->client->quotas, ret_attr->ino);
+    }
+    if (inherited != 0) {
+        inode_end_creation(caller->client->inodes, inherited);
     }
     call_step_set(STEP_NONE);
     return rc;

@@ -360,6 +360,9 @@ static int load_changes(struct client *client, const Gabion__SavedMount *saved)
         } else if (outcome->step != STEP_NONE) {
             rc = call_step_load(client->session, outcome);
         }
+        if (rc == 0 && outcome->step == STEP_CREATE && outcome->value != 0) {
+            rc = inode_load_creation(client->inodes, outcome->value);
+        }
     }
     return rc != 0 ? rc : file_store_load(client->files, saved);
 }

@@ -152,6 +152,31 @@ int inode_load(struct inode_table *table, const Gabion__SavedInode *saved)
     return 0;
 }
 
+int inode_load_creation(struct inode_table *table, uint64_t ino)
+{
+    struct inode *inode;
+    int rc = inode_hold(table, ino, NULL, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    LOCK_GUARD(&table->lock);
+    /* Only this process's first session can have released it. */
+    if (inode->link_state == LINK_RELEASED) {
+        state_move(&inode_link_machine, &inode->link_state, LINK_NAMED);
+    }
+    return 0;
+}
+
+void inode_end_creation(struct inode_table *table, uint64_t ino)
+{
+    struct inode *inode = inode_find(table, ino);
+
+    assert(inode != NULL);
+    inode_close(inode);
+    inode_put(inode);
+}
+
 int64_t inode_inherited_move_ms(struct inode *inode)
 {
     LOCK_GUARD(&inode->table->lock);

@@ -16,6 +16,12 @@ void inode_table_save(struct inode_table *table,
 MUST_CHECK int inode_load(struct inode_table *table,
                           const Gabion__SavedInode *saved);
 
+/* An interrupted call may have created the inode, which the kernel does not
+ * have yet. It counts as open until inode_end_creation(), so that no heartbeat
+ * lets the shard free it. Errors: -ENOMEM */
+MUST_CHECK int inode_load_creation(struct inode_table *table, uint64_t ino);
+void inode_end_creation(struct inode_table *table, uint64_t ino);
+
 /* When the inode was loaded, by clock_mono_ms(), if the kernel was then moving
  * it (inode_name_set_moving()). Otherwise 0. */
 int64_t inode_inherited_move_ms(struct inode *inode);

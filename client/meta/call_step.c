@@ -10,6 +10,7 @@
 struct inherited_step {
     uint64_t call SAVED_AS(id);
     enum call_step step SAVED_AS(step);
+    uint64_t value SAVED_AS(value);
     struct commit_ticket *ticket REBUILT; /* counted */
 };
 
@@ -106,7 +107,7 @@ void call_note_report(struct ledger *ledger, uint64_t ino)
 
 int call_step_load(struct session *session, const Gabion__SavedOutcome *saved)
 {
-    struct inherited_step step = { saved->id, saved->step, NULL };
+    struct inherited_step step = { saved->id, saved->step, saved->value, NULL };
     int rc = ARRAY_GROW(&session->steps, session->n_steps);
 
     if (rc == 0) {
@@ -134,6 +135,18 @@ bool call_step_is_inherited(struct session *session, enum call_step step)
 {
     LOCK_GUARD(&session->lock);
     return find_locked(session, step) != NULL;
+}
+
+uint64_t call_step_inherited_value(struct session *session, enum call_step step)
+{
+    const struct inherited_step *found;
+
+    if (session->n_steps == 0) {
+        return 0;
+    }
+    LOCK_GUARD(&session->lock);
+    found = find_locked(session, step);
+    return found != NULL ? found->value : 0;
 }
 
 static bool take_inherited(struct session *session,

@@ -204,6 +204,54 @@ START_TEST(a_lost_create_leaves_no_reference)
 }
 END_TEST
 
+/* The crash comes before the reply, so the kernel does not have the file. */
+START_TEST(a_repeated_call_keeps_its_draft)
+{
+    struct fs_created first;
+    struct fs_created again;
+    uint64_t ino;
+
+    fs_record_session(a.client);
+    call_begin(2);
+    OK(fs_create(&a, dir, NULL, 0644, O_RDWR | O_TMPFILE, &first));
+    call_begin(0);
+    ino = first.entry.ino;
+    fs_forget(a.client, ino, 1);
+    hand_over(true, NULL);
+    ck_assert(inode_orphaned(a.client->inodes, ino)); /* as at a heartbeat */
+
+    call_begin(2);
+    OK(fs_create(&a, dir, NULL, 0644, O_RDWR | O_TMPFILE, &again));
+    call_begin(0);
+    ck_assert_uint_eq(again.entry.ino, ino);
+    ck_assert(inode_info_of(a.client->inodes, ino).is_draft);
+    OK(fs_close(again.file, NULL, NULL));
+    fs_forget(a.client, ino, 1);
+    ck_assert(!inode_orphaned(a.client->inodes, ino));
+    OK(fs_close(first.file, NULL, NULL));
+}
+END_TEST
+
+/* To its shard, an unused number is like that of a freed inode. In the first
+ * case the client has released it, and in the second it has lost its session.
+ */
+START_TEST(a_freed_file_cannot_be_synced)
+{
+    uint64_t ino = make_file("other", "") + 1;
+    struct fs_file *file;
+    struct inode *inode;
+
+    ck_assert(_i == 1 || !inode_orphaned(a.client->inodes, ino));
+    OK(inode_get(a.client->inodes, ino, &inode));
+    OK(fs_new_handle(a.client, inode, O_RDWR, &file));
+    inode_put(inode);
+    (void)__atomic_add_fetch(&a.client->n_lost, (uint64_t)_i, __ATOMIC_RELAXED);
+    FAILS(fs_fsync(file), EIO);
+    FAILS(fs_fsync(file), EIO);
+    fs_free_handle(file);
+}
+END_TEST
+
 /* The old process may just have got a lock from a shard. */
 START_TEST(the_next_leased_locks_refresh_mappings)
 {
@@ -303,6 +351,8 @@ int main(void)
         an_inherited_rename_moves_the_directory,
         a_search_for_a_name_still_finds_the_snapshots,
         a_lost_create_leaves_no_reference,
+        a_repeated_call_keeps_its_draft,
+        a_freed_file_cannot_be_synced,
         the_next_leased_locks_refresh_mappings,
         inherited_data_keeps_its_room_in_a_quota,
         NULL,
