@@ -232,6 +232,7 @@ void faults_start(void)
             actions_start(&lanes[i]);
         }
     }
+    request_faults_start();
     if (!run_is_tolerant() && choose_flag(sessions.name, 40)) {
         actions_start(&sessions);
     }

@@ -27,6 +27,9 @@ extern const struct action network_faults[];
 extern const struct action connection_faults[];
 extern const struct action disk_faults[];
 
+/* Start the lane of request_faults.c, if the seed has it. */
+void request_faults_start(void);
+
 struct sim_node *fault_pick_node(struct rng *rng);
 struct mount *fault_pick_mount(struct rng *rng);
 

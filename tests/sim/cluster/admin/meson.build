@@ -15,6 +15,7 @@ sim_sources += files(
   'node_commands.c',
   'node_faults.c',
   'permit.c',
+  'request_faults.c',
   'scenario.c',
   'service.c',
   'setting_commands.c',

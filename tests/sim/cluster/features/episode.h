@@ -130,4 +130,4 @@ extern const struct feature feature_diff, feature_restore, feature_rollback,
     feature_trash, feature_expiry, feature_schedule, feature_objects,
     feature_counter, feature_retention, feature_policy, feature_access,
     feature_directory, feature_stream, feature_prefixes, feature_stat,
-    feature_replace;
+    feature_replace, feature_calls;

@@ -19,7 +19,7 @@ static const struct feature *const features[] = {
     &feature_schedule,  &feature_objects, &feature_counter,
     &feature_retention, &feature_policy,  &feature_access,
     &feature_directory, &feature_stream,  &feature_prefixes,
-    &feature_stat,      &feature_replace,
+    &feature_stat,      &feature_replace, &feature_calls,
 };
 
 #define N_FEATURES (sizeof features / sizeof(void *))
@@ -175,11 +175,38 @@ static void delete_snapshots(void)
     }
 }
 
+/* chattr -R =. Errors show in the removal.
+ * NOLINTNEXTLINE(misc-no-recursion): as deep as the tree */
+static void clear_flags(struct program *program, const char *path)
+{
+    int fd = sys_open(program, path, O_RDONLY, 0);
+    struct sys_entry *entries;
+    int n = sys_list(program, path, &entries);
+
+    if (fd >= 0) {
+        (void)sys_set_flags(program, fd, 0);
+        (void)sys_close(program, fd);
+    }
+    for (int i = 0; i < n; i++) {
+        char *below = sim_format("%s/%s", path, entries[i].name);
+
+        clear_flags(program, below);
+        free(below);
+    }
+    free(entries);
+}
+
 static void remove_all(struct mount *mount, const char *path)
 {
     struct program *program = program_new(mount, 0);
     int64_t began_ns = now_ns();
 
+    for (const struct episode *episode = newest; episode != NULL;
+         episode = episode->next) {
+        if (episode->feature == &feature_calls) {
+            clear_flags(program, episode->path);
+        }
+    }
     while (remove_tree(program, path) != 0) {
         await_retry(began_ns, "tree cannot be removed", path);
     }

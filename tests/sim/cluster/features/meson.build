@@ -1,6 +1,8 @@
 sim_sources += files(
+  'calls.c',
   'copies.c',
   'episode.c',
+  'exact.c',
   'features.c',
   'inheritance.c',
   'keeping.c',

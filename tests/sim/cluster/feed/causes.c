@@ -187,10 +187,13 @@ static void expect_version(const struct evidence *evidence,
                            const struct version *version)
 {
     struct call *call = version->call;
+    const struct call *naming = inode_naming(inode);
     bool survives = replay_has_inode(evidence->tree, inode->ino);
 
     /* A file without a name has no events. */
     if (!is_certain(evidence, call) ||
+        (inode->is_draft &&
+         (naming == NULL || naming->safe_ns > call->begin_ns)) ||
         !(survives || call->safe_ns < inode->named_ns)) {
         return;
     }

@@ -99,7 +99,7 @@ struct kernel *kernel_new(void)
 {
     static const struct fuse_init_in init = {
         .major = FUSE_KERNEL_VERSION,
-        .minor = 38,
+        .minor = 39,
         .flags = FUSE_ASYNC_READ | FUSE_POSIX_LOCKS | FUSE_ATOMIC_O_TRUNC |
                  FUSE_DONT_MASK | FUSE_FLOCK_LOCKS | FUSE_AUTO_INVAL_DATA |
                  FUSE_DO_READDIRPLUS | FUSE_PARALLEL_DIROPS | FUSE_POSIX_ACL |

@@ -11,6 +11,7 @@
 #include "tests/sim/cluster/disk/disk.h"
 #include "tests/sim/cluster/mount/kernel.h"
 #include "tests/sim/cluster/mount/life.h"
+#include "tests/sim/cluster/mount/trap.h"
 #include "tests/sim/cluster/os/replace.h"
 
 REPLACE(writev);
@@ -50,14 +51,25 @@ ssize_t fusefs_read(void *ret_bytes, size_t size)
     if (kernel_is_readable(kernel)) {
         thread_wake_one(&kernel->readers);
     }
+    if (rc > 0) {
+        const struct fuse_in_header *header = ret_bytes;
+
+        traps_note_fuse(self->mount, header->opcode, header->unique);
+    }
     return finish(rc != 0 ? rc : -EINTR);
 }
 
 ssize_t sim_writev(int fd, const struct iovec *parts, int n)
 {
+    const struct fuse_out_header *header = parts[0].iov_base;
+    int rc;
+
     assert(fusefs_is_device(fd));
     thread_point(POINT_SEND);
-    return finish(kernel_write(own_kernel(), parts, n));
+    traps_note_reply(header->unique, false);
+    rc = kernel_write(own_kernel(), parts, n);
+    traps_note_reply(header->unique, true);
+    return finish(rc);
 }
 
 ssize_t fusefs_write(const void *bytes, size_t size)

@@ -7,9 +7,12 @@
 
 #include "tests/sim/cluster/mount/image_gateway.h"
 #include "tests/sim/cluster/mount/life.h"
+#include "tests/sim/cluster/mount/trap.h"
 #include "tests/sim/cluster/run/report.h"
 
 struct job {
+    struct mount *gateway; /* borrowed */
+    const char *name;      /* borrowed */
     gateway_job *run;
     struct client *client; /* borrowed */
     void *argument;        /* borrowed */
@@ -32,13 +35,20 @@ bool gateway_supervise(struct mount *mount)
 static void run_job(void *context)
 {
     struct job *job = context;
+    int rc;
 
-    job->rc = job->run(job->client, job->argument);
+    traps_note_job(job->gateway, job->name, (uintptr_t)job);
+    rc = job->run(job->client, job->argument);
+    traps_note_reply((uintptr_t)job, false);
+    job->rc = rc;
+    traps_note_reply((uintptr_t)job, true);
 }
 
 int gateway_run(struct mount *gateway, const char *name, void *argument)
 {
-    struct job job = { .argument = argument, .rc = -ENOTCONN };
+    struct job job = {
+        .gateway = gateway, .name = name, .argument = argument, .rc = -ENOTCONN
+    };
 
     assert(gateway->kind == MOUNT_GATEWAY);
     while (gateway->life->holds_calls) {

@@ -13,6 +13,9 @@
 #define KNODE_BUCKETS 509u
 #define REQUEST_PARTS 3u
 
+/* It is newer than the header of Debian 12. */
+#define OPCODE_STATX 52u
+
 /* Which cached attributes are invalid. */
 enum {
     STALE_MODE = 1 << 0,  /* and the owner */

@@ -13,6 +13,7 @@ struct mount_life {
     bool is_ending;        /* it has been unmounted */
     bool is_final;         /* and is not mounted again */
     unsigned n_ends;
+    struct orphan *orphans; /* owned: see orphans.c */
 
     /* What gabion-respawn and gabion-guard keep. */
     bool has_parent;
@@ -42,7 +43,8 @@ struct fusefs {
     struct process *process; /* borrowed */
     struct mount *mount;     /* borrowed */
     struct fusefs_fds fds;
-    unsigned n_signals; /* each interrupts all reads of the device */
+    unsigned n_signals;  /* each interrupts all reads of the device */
+    bool has_taken_over; /* it has loaded the mount's state, if there was any */
 
     struct fusefs *peer; /* borrowed: of its latest upgrade, or NULL */
     char message[256];   /* from the peer */
@@ -51,3 +53,6 @@ struct fusefs {
 };
 
 struct fusefs *fusefs_self(void);
+
+/* The current process if it serves a mount, or else NULL. */
+struct fusefs *fusefs_serving(void);

@@ -5,6 +5,7 @@ sim_sources += files(
   'gateway.c',
   'knode.c',
   'mount.c',
+  'orphans.c',
   'program.c',
   'respawn.c',
   'sys_attr.c',
@@ -12,9 +13,11 @@ sim_sources += files(
   'sys_list.c',
   'sys_name.c',
   'sys_open.c',
+  'trap.c',
   'walk.c',
 )
 image_sources += files(
   'image_fusefs.c',
   'image_gateway.c',
+  'image_ledger.c',
 )

@@ -11,6 +11,7 @@
 #include "tests/sim/cluster/admin/permit.h"
 #include "tests/sim/cluster/mount/kernel.h"
 #include "tests/sim/cluster/mount/life.h"
+#include "tests/sim/cluster/mount/trap.h"
 #include "tests/sim/cluster/run/report.h"
 
 #define START_NS   (60 * SECOND)
@@ -55,12 +56,13 @@ static void choose_options(struct mount *mount)
     options->leases = choose_flag(key(mount, "leases"), 75);
     options->sync = !options->leases && choose_flag(key(mount, "sync"), 25);
     options->hard = choose_flag(key(mount, "hard"), 30);
-    options->respawn = choose_flag(key(mount, "respawn"), 50);
+    options->respawn =
+        choose_flag(key(mount, "respawn"), traps_are_used() ? 85 : 40);
     options->writeback_ns =
         choose_scale(key(mount, "writeback_ms"), 100, 3000) * MILLISECOND;
     options->attr_ns = choose(key(mount, "attr_s"), 0, 3) * SECOND;
     mount->life->option_text = sim_format(
-        "%s,cache_size=%" PRId64 "M,timeout=%" PRId64
+        "btime,%s,cache_size=%" PRId64 "M,timeout=%" PRId64
         "s,writeback_time=%" PRId64 "ms,attr_timeout=%" PRId64 "s%s%s%s%s%s%s",
         atimes[atime], cache_mib, options->timeout_ns / SECOND,
         options->writeback_ns / MILLISECOND, options->attr_ns / SECOND,
@@ -176,6 +178,18 @@ struct mount *mounts_get(unsigned index)
 {
     assert(index < n_mounts);
     return mounts[index];
+}
+
+int64_t mount_longest_wait_ns(const struct mount *mount)
+{
+    const struct request *request;
+
+    TAILQ_FOREACH (request, &mount->life->kernel->requests, link) {
+        if (request->header.opcode != FUSE_SETLKW) {
+            return now_ns() - request->sent_ns;
+        }
+    }
+    return 0;
 }
 
 /* ----------------------------------------------------------------- commands */

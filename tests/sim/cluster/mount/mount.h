@@ -64,6 +64,9 @@ struct mount *mount_new(const char *name, enum mount_kind kind);
 /* Returns whether it is up by then. */
 bool mount_await(struct mount *mount, int64_t until_ns);
 
+/* The age of the kernel's oldest request, apart from waits for locks. */
+int64_t mount_longest_wait_ns(const struct mount *mount);
+
 /* Kill the client together with gabion-respawn, so that this is a loss. */
 void mount_kill_all(struct mount *mount);
 

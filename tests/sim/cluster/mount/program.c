@@ -38,6 +38,11 @@ void program_free(struct program *program)
     free(program);
 }
 
+void program_set_user(struct program *program, uid_t uid)
+{
+    program->uid = uid;
+}
+
 void program_set_group(struct program *program, gid_t gid)
 {
     program->gid = gid;
@@ -55,6 +60,23 @@ void program_peek(const struct program *program, int fd, struct stat *ret_stat)
 void program_set_alarm(struct program *program, int64_t at_ns)
 {
     program->alarm_ns = at_ns;
+}
+
+bool programs_keep_open(const struct knode *knode, int64_t since_ns)
+{
+    const struct program *program;
+
+    LIST_FOREACH (program, &programs, link) {
+        for (int fd = 0; fd < DESCRIPTORS_MAX; fd++) {
+            const struct open_file *file = &program->files[fd];
+
+            if (file->knode == knode && (file->flags & O_PATH) == 0 &&
+                file->opened_ns < since_ns) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 struct system_call program_call_of(uint32_t pid)

@@ -21,6 +21,7 @@ struct open_file {
     struct knode *knode; /* counted; NULL: the descriptor is free */
     int flags;
     struct fuse_open_out opened;
+    int64_t opened_ns;    /* 0: that call has created the file */
     uint64_t flock_owner; /* 0: flock(2) has not been called */
 };
 
@@ -48,6 +49,9 @@ struct program {
 };
 
 /* ---------------------------------------------------------------- program.c */
+
+/* Whether a descriptor of the inode has been open since that time. */
+bool programs_keep_open(const struct knode *knode, int64_t since_ns);
 
 bool syscall_tries(struct program *program, enum system_call_kind kind);
 

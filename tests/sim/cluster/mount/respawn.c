@@ -6,6 +6,7 @@
 #include "tests/sim/cluster/disk/disk.h"
 #include "tests/sim/cluster/mount/kernel.h"
 #include "tests/sim/cluster/mount/life.h"
+#include "tests/sim/cluster/mount/orphans.h"
 #include "tests/sim/cluster/run/report.h"
 
 #define PAUSE_NS (100 * MILLISECOND)
@@ -28,6 +29,16 @@ struct fusefs *fusefs_self(void)
 
     assert(self != NULL);
     return self;
+}
+
+struct fusefs *fusefs_serving(void)
+{
+    struct fusefs *self = find_self();
+
+    return self != NULL && self->has_taken_over &&
+                   self->mount->process == self->process
+               ? self
+               : NULL;
 }
 
 bool fusefs_is_device(int fd)
@@ -106,14 +117,17 @@ pid_t fusefs_spawn(struct fusefs_fds fds)
 
 void fusefs_announce(struct fusefs_fds fds, pid_t pid)
 {
-    const struct fusefs *self = fusefs_self();
+    struct fusefs *self = fusefs_self();
     struct mount *mount = self->mount;
 
     keep(&mount->life->origin, fds.origin);
     keep(&mount->life->ledger, fds.ledger);
     if (pid != self->process->pid) {
         mount->process = self->peer->process;
+        self->peer->has_taken_over = true;
     }
+    self->has_taken_over = true;
+    orphans_forget(mount);
     mount_set_up(mount);
 }
 

@@ -16,6 +16,22 @@ static int get_attr(struct program *program,
                   : walk_refresh(program, knode, STALE_ALL, NULL, ret_attr);
 }
 
+static struct stat stat_of(const struct fuse_attr *attr)
+{
+    return (struct stat){
+        .st_ino = attr->ino,
+        .st_mode = attr->mode,
+        .st_nlink = attr->nlink,
+        .st_uid = attr->uid,
+        .st_gid = attr->gid,
+        .st_size = (off_t)attr->size,
+        .st_blocks = (blkcnt_t)attr->blocks,
+        .st_atim = { (time_t)attr->atime, attr->atimensec },
+        .st_mtim = { (time_t)attr->mtime, attr->mtimensec },
+        .st_ctim = { (time_t)attr->ctime, attr->ctimensec },
+    };
+}
+
 int sys_stat(struct program *program, const char *path, struct stat *ret_stat)
 {
     struct fuse_attr attr = { 0 };
@@ -23,21 +39,77 @@ int sys_stat(struct program *program, const char *path, struct stat *ret_stat)
     while (syscall_tries(program, SYSTEM_CALL_OTHER)) {
         program->result = get_attr(program, path, &attr);
     }
-    *ret_stat = (struct stat){
-        .st_ino = attr.ino,
-        .st_mode = attr.mode,
-        .st_nlink = attr.nlink,
-        .st_uid = attr.uid,
-        .st_gid = attr.gid,
-        .st_size = (off_t)attr.size,
-        .st_blocks = (blkcnt_t)attr.blocks,
-        .st_atim = { (time_t)attr.atime, attr.atimensec },
-        .st_mtim = { (time_t)attr.mtime, attr.mtimensec },
-        .st_ctim = { (time_t)attr.ctime, attr.ctimensec },
-    };
+    *ret_stat = stat_of(&attr);
     return syscall_end(
         program, "stat %s {ino=%" PRIu64 " mode=%o links=%u size=%" PRIu64 "}",
         path, attr.ino, attr.mode, attr.nlink, attr.size);
+}
+
+static struct fuse_attr attr_of(const struct statx *stat)
+{
+    return (struct fuse_attr){
+        .ino = stat->stx_ino,
+        .mode = stat->stx_mode,
+        .nlink = stat->stx_nlink,
+        .uid = stat->stx_uid,
+        .gid = stat->stx_gid,
+        .size = stat->stx_size,
+        .blocks = stat->stx_blocks,
+        .atime = (uint64_t)stat->stx_atime.tv_sec,
+        .atimensec = stat->stx_atime.tv_nsec,
+        .mtime = (uint64_t)stat->stx_mtime.tv_sec,
+        .mtimensec = stat->stx_mtime.tv_nsec,
+        .ctime = (uint64_t)stat->stx_ctime.tv_sec,
+        .ctimensec = stat->stx_ctime.tv_nsec,
+    };
+}
+
+static int get_statx(struct program *program,
+                     const char *path,
+                     struct statx *ret_stat)
+{
+    const struct {
+        struct fuse_getattr_in getattr;
+        uint32_t flags;
+        uint32_t mask;
+    } in = { .mask = STATX_BASIC_STATS | STATX_BTIME };
+    struct {
+        uint64_t valid_s;
+        uint32_t valid_ns;
+        uint32_t unused[5];
+        struct statx stat;
+    } out = { 0 };
+    struct request request = { .in = { PART(in) }, .out = PART(out) };
+    struct knode *knode;
+    int rc = walk_path(program, path, &knode);
+
+    rc = rc < 0 ? rc : syscall_request(program, knode, OPCODE_STATX, &request);
+    if (rc < 0) {
+        return rc;
+    }
+    *ret_stat = out.stat;
+    (void)knode_update(knode, &request,
+                       &(struct fuse_attr_out){ .attr_valid = out.valid_s,
+                                                .attr_valid_nsec = out.valid_ns,
+                                                .attr = attr_of(&out.stat) });
+    return 0;
+}
+
+int sys_statx(struct program *program,
+              const char *path,
+              struct stat *ret_stat,
+              int64_t *ret_birth_ns)
+{
+    struct statx stat = { 0 };
+    struct fuse_attr attr;
+
+    while (syscall_tries(program, SYSTEM_CALL_OTHER)) {
+        program->result = get_statx(program, path, &stat);
+    }
+    attr = attr_of(&stat);
+    *ret_stat = stat_of(&attr);
+    *ret_birth_ns = stat.stx_btime.tv_sec * SECOND + stat.stx_btime.tv_nsec;
+    return syscall_end(program, "statx %s", path);
 }
 
 static int prepare_truncation(const struct program *program,

@@ -347,29 +347,47 @@ int sys_fsync(struct program *program, int fd)
     return syscall_end(program, "fsync @%d", fd);
 }
 
-static int set_flags(struct program *program, int fd, uint32_t flags)
+/* Returns the flags for FS_IOC_GETFLAGS. */
+static int control_flags(struct program *program,
+                         int fd,
+                         uint32_t command,
+                         uint32_t flags)
 {
-    struct fuse_ioctl_in in = { .cmd = FS_IOC_SETFLAGS,
-                                .in_size = sizeof flags };
-    struct fuse_ioctl_out out;
-    struct request request = { .in = { PART(in), PART(flags) },
+    bool sets = command == FS_IOC_SETFLAGS;
+    struct fuse_ioctl_in in = { .cmd = command,
+                                .in_size = sets ? sizeof flags : 0,
+                                .out_size = sets ? 0 : sizeof flags };
+    struct {
+        struct fuse_ioctl_out head;
+        uint32_t flags;
+    } out = { 0 };
+    struct request request = { .in = { PART(in), part(&flags, in.in_size) },
                                .out = PART(out) };
     struct open_file *file;
-    int rc = get_file(program, fd, O_ACCMODE, &file);
+    int rc = syscall_file(program, fd, &file);
 
     if (rc < 0) {
         return rc;
     }
     in.fh = file->opened.fh;
-    syscall_lock(program, file->knode, NULL);
+    in.flags = S_ISDIR(file->knode->attr.mode) ? FUSE_IOCTL_DIR : 0;
+    syscall_lock(program, sets ? file->knode : NULL, NULL);
     rc = syscall_request(program, file->knode, FUSE_IOCTL, &request);
-    return rc < 0 ? rc : 0;
+    return rc < 0 ? rc : (int)out.flags;
+}
+
+int sys_get_flags(struct program *program, int fd)
+{
+    while (syscall_tries(program, SYSTEM_CALL_OTHER)) {
+        program->result = control_flags(program, fd, FS_IOC_GETFLAGS, 0);
+    }
+    return syscall_end(program, "lsattr @%d", fd);
 }
 
 int sys_set_flags(struct program *program, int fd, uint32_t flags)
 {
     while (syscall_tries(program, SYSTEM_CALL_OTHER)) {
-        program->result = set_flags(program, fd, flags);
+        program->result = control_flags(program, fd, FS_IOC_SETFLAGS, flags);
     }
     return syscall_end(program, "chattr @%d %#x", fd, flags);
 }

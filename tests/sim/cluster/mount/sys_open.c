@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/file.h>
 
+#include "tests/sim/cluster/mount/orphans.h"
 #include "tests/sim/cluster/mount/program.h"
 
 #define KERNEL_O_LARGEFILE 0100000
@@ -76,10 +77,12 @@ static int open_existing(const struct program *program,
         return S_ISLNK(knode->attr.mode) ? -ELOOP : -ENXIO;
     }
     rc = walk_permit(program, knode);
-    return rc < 0 ? rc
-                  : syscall_request(program, knode,
-                                    is_directory ? FUSE_OPENDIR : FUSE_OPEN,
-                                    &request);
+    rc = rc < 0 ? rc
+                : syscall_request(program, knode,
+                                  is_directory ? FUSE_OPENDIR : FUSE_OPEN,
+                                  &request);
+    file->opened_ns = now_ns();
+    return rc;
 }
 
 static int open_or_create(struct program *program,
@@ -157,6 +160,9 @@ int sys_open(struct program *program, const char *path, int flags, mode_t mode)
             open_file_init(program, path, flags, mode, &program->files[fd]);
 
         program->result = rc < 0 ? rc : fd;
+    }
+    if ((flags & O_CREAT) != 0 || is_tmpfile(flags)) {
+        orphans_check_open(program->mount);
     }
     return syscall_end(
         program, "open %s %s%s%s%s%s%s%s node=%#" PRIx64, path,

@@ -24,6 +24,7 @@ struct program;
 
 /* Its group has the number of its user. */
 struct program *program_new(struct mount *mount, uid_t uid);
+void program_set_user(struct program *program, uid_t uid);
 void program_set_group(struct program *program, gid_t gid);
 
 /* The cached number, mode and group of an open file, without a request. */
@@ -72,6 +73,12 @@ int sys_chmod(struct program *program, const char *path, mode_t mode);
 int sys_chown(struct program *program, const char *path, uid_t uid, gid_t gid);
 int sys_truncate(struct program *program, const char *path, uint64_t size);
 
+/* statx(2) with STATX_BTIME and AT_STATX_FORCE_SYNC. Only for MOUNT_BY_SEED. */
+int sys_statx(struct program *program,
+              const char *path,
+              struct stat *ret_stat,
+              int64_t *ret_birth_ns);
+
 /* Set atime and mtime. NULL: to the current time. */
 int sys_utimens(struct program *program,
                 const char *path,
@@ -103,7 +110,8 @@ int sys_removexattr(struct program *program,
 /* -------------------------------------------------------------------- files */
 
 /* Returns a descriptor. Flags: the access mode, O_CREAT, O_EXCL, O_TRUNC,
- * O_APPEND, O_SYNC, O_DIRECT (with any alignment), O_DIRECTORY and O_PATH. */
+ * O_APPEND, O_SYNC, O_DIRECT (with any alignment), O_DIRECTORY, O_PATH and
+ * O_TMPFILE. */
 int sys_open(struct program *program, const char *path, int flags, mode_t mode);
 
 /* The last part, which ends a flock(2) lock, runs in the background. */
@@ -127,7 +135,10 @@ int sys_pwrite(struct program *program,
                size_t size,
                uint64_t offset);
 
-int sys_set_flags(struct program *program, int fd, uint32_t flags); /* chattr */
+/* chattr(1) and lsattr(1), of a file or a directory. */
+int sys_set_flags(struct program *program, int fd, uint32_t flags);
+int sys_get_flags(struct program *program, int fd);
+
 int sys_fallocate(struct program *program,
                   int fd,
                   int mode,

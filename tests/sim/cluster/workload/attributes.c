@@ -1,6 +1,8 @@
 #include "tests/sim/cluster/workload/attributes.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <linux/fs.h>
 #include <string.h>
 #include <sys/xattr.h>
 
@@ -30,6 +32,15 @@ static bool end(struct actor *actor,
     return actor_end(actor, call, handle, rc);
 }
 
+static bool may_be_nameless(const struct inode *inode, const struct call *call)
+{
+    struct call *link = inode->naming;
+
+    return inode_may_be_gone(inode, -ENOENT) ||
+           (inode->is_draft && (link == NULL || link->end_ns > call->begin_ns ||
+                                call_is_at_risk(link)));
+}
+
 void attributes_expect(struct inode *inode,
                        struct call *call,
                        const struct stat *stat)
@@ -46,8 +57,9 @@ void attributes_expect(struct inode *inode,
         cell_expect(&cells[ATTRIBUTE_MTIME], call,
                     stat->st_mtime <= MTIME_MAX ? (uint32_t)stat->st_mtime : 0);
     }
-    if ((inode->type != S_IFDIR && stat->st_nlink > inode->n_links + 1) ||
-        (stat->st_nlink == 0 && !inode_may_be_gone(inode, -ENOENT))) {
+    if ((inode->type != S_IFDIR &&
+         stat->st_nlink > inode->n_links + !inode->is_draft) ||
+        (stat->st_nlink == 0 && !may_be_nameless(inode, call))) {
         sim_fail("wrong link count", "%s: #%u has %lu", call->text, inode->tag,
                  stat->st_nlink);
     }
@@ -62,6 +74,26 @@ void attributes_stat(struct actor *actor, struct handle *handle)
             sys_stat(actor->program, handle->path, &stat))) {
         attributes_expect(handle->inode, call, &stat);
     }
+}
+
+void attributes_statx(struct actor *actor, struct handle *handle)
+{
+    struct inode *inode = handle->inode;
+    struct call *call = actor_begin(actor, "statx #%u", inode->tag);
+    struct stat stat;
+    int64_t birth_ns;
+
+    if (!end(actor, call, handle,
+             sys_statx(actor->program, handle->path, &stat, &birth_ns))) {
+        return;
+    }
+    attributes_expect(inode, call, &stat);
+    if (birth_ns == 0 ||
+        (inode->birth_ns != 0 && inode->birth_ns != birth_ns)) {
+        sim_fail("wrong birth time", "%s: %s: %" PRId64 ", and before %" PRId64,
+                 actor->mount->name, call->text, birth_ns, inode->birth_ns);
+    }
+    inode->birth_ns = birth_ns;
 }
 
 void attributes_change(struct actor *actor, struct handle *handle)
@@ -129,6 +161,30 @@ void attributes_change_xattr(struct actor *actor, struct handle *handle)
         cell_replace(version, (struct values){
                                   .has_zero = flags != XATTR_REPLACE,
                                   .has_all_others = flags != XATTR_CREATE });
+    }
+}
+
+/* The flag "d" restricts no other call. */
+void attributes_use_flags(struct actor *actor, struct handle *file)
+{
+    struct cell *cell = &file->inode->attributes[ATTRIBUTE_FLAGS];
+    struct call *call = actor_begin(actor, "get %s", cell->name);
+    int rc = sys_get_flags(actor->program, file->fd);
+    uint32_t flags = (uint32_t)rc ^ FS_NODUMP_FL;
+    struct version *version;
+
+    if (!actor_end(actor, call, file, rc)) {
+        return;
+    }
+    cell_expect(cell, call, (uint32_t)rc);
+    call = actor_begin(actor, "set %s", cell->name);
+    version = cell_set(cell, call, flags);
+    if (actor_end(actor, call, file,
+                  sys_set_flags(actor->program, file->fd, flags))) {
+        struct values before = cell_possible(cell, call);
+
+        /* The mount sends nothing if another program was faster. */
+        version->is_optional = values_have(&before, flags);
     }
 }
 

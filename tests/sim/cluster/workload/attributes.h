@@ -9,6 +9,10 @@ void attributes_expect(struct inode *inode,
                        const struct stat *stat);
 
 void attributes_stat(struct actor *actor, struct handle *handle);
+void attributes_statx(struct actor *actor, struct handle *handle);
+
+/* Read the flags of chattr(1), and change them. */
+void attributes_use_flags(struct actor *actor, struct handle *file);
 
 /* Set the mode, the owner or the mtime. */
 void attributes_change(struct actor *actor, struct handle *handle);

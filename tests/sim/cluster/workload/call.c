@@ -244,6 +244,17 @@ void calls_sync(const struct call *sync,
     }
 }
 
+/* mount.md, "`sync` and `syncfs`". */
+void calls_sync_mount(const struct call *sync)
+{
+    for (struct call *old = newest_change; old != NULL; old = old->older) {
+        if (call_shares_mount(old, sync) && old->end_ns < sync->begin_ns &&
+            old->safe_ns == NEVER) {
+            call_save(old);
+        }
+    }
+}
+
 void calls_fail(const struct call *failed, const struct inode *file)
 {
     for (struct call *old = newest_change; old != NULL; old = old->older) {

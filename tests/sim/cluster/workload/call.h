@@ -88,6 +88,9 @@ void calls_sync(const struct call *sync,
                 const struct inode *inode,
                 int64_t clean_ns);
 
+/* `sync` is a successful syncfs(2). */
+void calls_sync_mount(const struct call *sync);
+
 /* `failed` has reported that data of `file` could not be stored. */
 void calls_fail(const struct call *failed, const struct inode *file);
 

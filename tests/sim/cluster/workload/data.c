@@ -132,6 +132,27 @@ void data_seek(struct actor *actor, struct handle *handle, unsigned first)
     }
 }
 
+void data_seek_hole(struct actor *actor, struct handle *handle, unsigned first)
+{
+    struct inode *inode = handle->inode;
+    struct call *call =
+        actor_begin(actor, "seek a hole in #%u from %u", inode->tag, first);
+    int64_t offset = sys_lseek(actor->program, handle->fd,
+                               first * inode->record_size, SEEK_HOLE);
+    uint64_t index = (uint64_t)offset / inode->record_size;
+
+    if (!actor_end(actor, call, handle,
+                   offset == -ENXIO ? 0 : (int)MIN(offset, 0))) {
+        return;
+    }
+    cell_expect(&inode->reaches[first], call, offset >= 0);
+    if (offset >= 0 && index < RECORDS_MAX &&
+        (index < first ||
+         !cell_possible(&inode->records[index], call).has_zero)) {
+        cell_fail("wrong hole", &inode->records[index], call, values_of(0));
+    }
+}
+
 /* ----------------------------------------------------------------- changes */
 
 struct call *data_begin(struct actor *actor,

@@ -22,6 +22,9 @@ void data_read(struct actor *actor, struct handle *handle, struct span span);
 /* Check that what SEEK_DATA skips are zeros. */
 void data_seek(struct actor *actor, struct handle *handle, unsigned first);
 
+/* Check that SEEK_HOLE finds zeros or the end of the file. */
+void data_seek_hole(struct actor *actor, struct handle *handle, unsigned first);
+
 /* For any change of data. `rc` may be a short count of a write of `size`. */
 struct call *data_begin(struct actor *actor,
                         const struct handle *handle,

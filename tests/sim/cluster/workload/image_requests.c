@@ -1,10 +1,11 @@
-/* Part of the image: it reports the results of requests to contact.h and
- * setbacks.h, and changes nothing. */
+/* Part of the image: it reports the results of requests to contact.h, orphans.h
+ * and setbacks.h, and changes nothing. */
 #include <errno.h>
 
 #include "common/clock.h"
 #include "common/object/partial_sync.h"
 #include "common/object/stripe_read.h"
+#include "tests/sim/cluster/mount/orphans.h"
 #include "tests/sim/cluster/os/replace.h"
 #include "tests/sim/cluster/workload/contact.h"
 #include "tests/sim/cluster/workload/setbacks.h"
@@ -15,6 +16,20 @@
 #define OBSERVE(name) \
     REPLACE(name);    \
     __typeof__(name) real_##name __asm__("__real_" #name)
+
+static void check_orphans(const struct meta_heartbeat *beat)
+{
+    const Gabion__HeartbeatRequest *request = &beat->request;
+    const struct orphan_report report = { request->session, request->shard,
+                                          request->orphans_seen, request->held,
+                                          request->n_held };
+
+    orphans_check_report(&report);
+    for (size_t i = 0; beat->rc == 0 && i < beat->reply->n_orphan; i++) {
+        orphans_note(&report, beat->reply->orphan[i]->number,
+                     beat->reply->orphan[i]->ino);
+    }
+}
 
 OBSERVE(meta_client_heartbeat);
 
@@ -27,6 +42,7 @@ void sim_meta_client_heartbeat(struct meta_client *client,
 
     real_meta_client_heartbeat(client, beats, n, deadline_ms);
     for (size_t i = 0; i < n; i++) {
+        check_orphans(&beats[i]);
         contact_note(beats[i].request.shard, sent_ns, beats[i].rc == 0);
     }
 }

@@ -164,6 +164,11 @@ bool inode_may_be_gone(const struct inode *inode, int rc)
            (call_is_at_risk(inode->creation) || inode_may_be_removed(inode, 0));
 }
 
+struct call *inode_naming(const struct inode *inode)
+{
+    return inode->is_draft ? inode->naming : inode->creation;
+}
+
 void inode_note_name(struct inode *inode, const struct call *call)
 {
     if (call->moment == NULL && call->begin_ns > inode->named_ns) {

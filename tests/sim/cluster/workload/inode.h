@@ -16,7 +16,7 @@ enum attribute {
     ATTRIBUTE_MTIME, /* seconds; 0: from a clock */
     ATTRIBUTE_XATTR, /* the stamp of the value; 0: none */
     ATTRIBUTE_OTHER_XATTR,
-    ATTRIBUTE_FLAGS, /* only as a cause of events */
+    ATTRIBUTE_FLAGS, /* of chattr(1) */
     N_ATTRIBUTES,
 };
 
@@ -33,11 +33,15 @@ struct inode {
     mode_t type;
     ino_t ino;             /* 0: not known yet */
     struct call *creation; /* borrowed */
-    bool is_in_tree;       /* it is a top directory, or below one */
-    bool is_private;       /* it was created under a private name */
-    bool is_new;           /* its creator has not closed it */
-    bool was_locked;       /* a program has asked for a lock on it */
-    unsigned n_links;      /* calls of link(2) that have begun */
+    int64_t birth_ns;      /* as statx(2) has shown it; 0: not known yet */
+    bool is_draft;         /* it was created by O_TMPFILE */
+    struct call
+        *naming;      /* borrowed: a draft's first successful link, or NULL */
+    bool is_in_tree;  /* it is a top directory, or below one */
+    bool is_private;  /* it was created under a private name */
+    bool is_new;      /* its creator has not closed it */
+    bool was_locked;  /* a program has asked for a lock on it */
+    unsigned n_links; /* calls of link(2) that have begun */
     int64_t named_ns; /* a call that began then has found it under a name */
     /* After it had a name at this time, this mount has written and synced it.
      */
@@ -79,6 +83,9 @@ bool inode_may_be_removed(const struct inode *inode, int64_t since_ns);
  * it sent after its session had expired. */
 bool inode_may_be_removed_late(const struct inode *inode,
                                const struct mount *writer);
+
+/* The call that has given it its first name, or NULL. */
+struct call *inode_naming(const struct inode *inode);
 
 void inode_note_name(struct inode *inode, const struct call *call);
 

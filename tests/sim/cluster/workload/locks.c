@@ -138,6 +138,63 @@ static struct claim *acquire(struct actor *actor,
     return claim;
 }
 
+/* Whether F_GETLK has described this claim. */
+static bool is_described(const struct claim *claim, const struct flock *lock)
+{
+    return claim->is_exclusive == (lock->l_type == F_WRLCK) &&
+           claim->span.first == lock->l_start &&
+           claim->span.end == lock->l_start + lock->l_len;
+}
+
+static void check_answer(const struct claim *query, const struct flock *lock)
+{
+    const struct call *call = query->call;
+
+    for (const struct claim *other = newest; other != NULL;
+         other = other->older) {
+        if (!conflict(query, other)) {
+            continue;
+        }
+        if (lock->l_type != F_UNLCK && is_described(other, lock)) {
+            check_refusal(query);
+            return;
+        }
+        if (lock->l_type == F_UNLCK && other->holder != NULL &&
+            other->call->end_ns < call->begin_ns && !may_have_expired(other) &&
+            !may_have_expired(query)) {
+            sim_fail("wrong F_GETLK", "%s: %s misses %s: %s", call->mount->name,
+                     call->text, other->call->mount->name, other->call->text);
+        }
+    }
+    if (lock->l_type != F_UNLCK) {
+        sim_fail("wrong F_GETLK", "%s: %s finds a lock of type %d at %ld+%ld",
+                 call->mount->name, call->text, lock->l_type, lock->l_start,
+                 lock->l_len);
+    }
+}
+
+/* F_GETLK. `query` has the kind and the range. */
+static void test_lock(struct actor *actor,
+                      struct handle *handle,
+                      struct claim query)
+{
+    struct flock lock = {
+        .l_type = query.is_exclusive ? F_WRLCK : F_RDLCK,
+        .l_start = query.span.first,
+        .l_len = query.span.end - query.span.first,
+    };
+
+    query.is_flock = false;
+    query.inode = handle->inode;
+    query.call =
+        actor_begin(actor, "test the lock #%u [%u, %u)", handle->inode->tag,
+                    query.span.first, query.span.end);
+    if (actor_end(actor, query.call, handle,
+                  sys_fcntl(actor->program, handle->fd, F_GETLK, &lock))) {
+        check_answer(&query, &lock);
+    }
+}
+
 static bool release(struct actor *actor,
                     struct handle *handle,
                     struct claim *claim)
@@ -182,6 +239,9 @@ static void work_in_rounds(struct actor *actor,
 
         wanted.is_exclusive = !actor_one_in(actor, 4);
         wanted.span = wanted.is_flock ? WHOLE_FILE : data_pick_span(actor);
+        if (actor_one_in(actor, 2)) {
+            test_lock(actor, lock, wanted);
+        }
         claim = acquire(actor, lock, wanted,
                         actor_one_in(actor, 3) ? F_SETLK : F_SETLKW);
         if (claim->holder == NULL) {

@@ -8,6 +8,7 @@ sim_sources += files(
   'data.c',
   'documents.c',
   'errors.c',
+  'filesystem.c',
   'inode.c',
   'logfile.c',
   'locks.c',

@@ -91,6 +91,10 @@ static struct values find_listed(const struct call *call,
             if (inode == NULL) {
                 return VALUES_NONZERO;
             }
+            if (entries[i].type != inode->type) {
+                sim_fail("wrong listing", "%s: %s has the type %o", call->text,
+                         name, entries[i].type);
+            }
             inode_note_name(inode, call);
             return values_of(inode->tag);
         }
@@ -115,7 +119,13 @@ int names_list(struct actor *actor,
         const char *name = (*ret_entries)[i].name;
 
         if (!names_is_conflict(name) || !calls_were_at_risk()) {
-            (void)inode_entry(inode, name);
+            const struct cell *cell = inode_entry(inode, name);
+
+            if (i > 0 && strcmp(name, (*ret_entries)[i - 1].name) == 0 &&
+                !cell_may_change(cell, call)) {
+                sim_fail("wrong listing", "%s: %s comes twice", call->text,
+                         name);
+            }
         }
     }
     for (struct entry *entry = inode->entries; entry != NULL;
@@ -165,7 +175,8 @@ bool names_open(struct actor *actor,
 
     handle_init(ret_handle, call, fd, flags);
     if (fd < 0) {
-        return names_end(actor, call, place, fd == -ELOOP ? -EEXIST : fd);
+        return names_end(actor, call, place,
+                         fd == -ELOOP || fd == -ENXIO ? -EEXIST : fd);
     }
     program_peek(actor->program, fd, &stat);
     ret_handle->inode = inode_identify(call, &stat);
@@ -181,6 +192,33 @@ bool names_open(struct actor *actor,
     return true;
 }
 
+bool names_open_draft(struct actor *actor,
+                      const struct handle *directory,
+                      struct handle *ret_handle)
+{
+    struct inode *inode = inode_new(S_IFREG, &actor->rng);
+    struct call *call = actor_begin(actor, "tmpfile #%u", inode->tag);
+    struct stat stat;
+    int fd;
+
+    inode->creation = call;
+    inode->is_in_tree = directory->inode->is_in_tree;
+    inode->is_draft = inode->is_new = true;
+    call_mark_change(call);
+    program_set_group(actor->program, inode->tag);
+    fd = sys_open(actor->program, directory->path, O_TMPFILE | O_RDWR,
+                  INITIAL_MODE);
+    handle_init(ret_handle, call, fd, O_RDWR);
+    if (!actor_end(actor, call, NULL, fd)) {
+        return false;
+    }
+    program_peek(actor->program, fd, &stat);
+    ret_handle->inode = inode_identify(call, &stat);
+    ret_handle->is_creator = true;
+    inode->named_ns = 0;
+    return true;
+}
+
 struct inode *names_make(struct actor *actor,
                          const struct place *place,
                          mode_t type)
@@ -190,6 +228,8 @@ struct inode *names_make(struct actor *actor,
     char *target = sim_format("%u", inode->tag);
     int rc = type == S_IFDIR
                  ? sys_mkdir(actor->program, place->path, INITIAL_MODE)
+             : type == S_IFIFO
+                 ? sys_mknod(actor->program, place->path, type | INITIAL_MODE)
                  : sys_symlink(actor->program, target, place->path);
 
     free(target);
@@ -197,26 +237,36 @@ struct inode *names_make(struct actor *actor,
         return NULL;
     }
     cell_replace(version, values_of(0));
-    inode->is_promised = place->is_fixed;
+    inode->is_promised = place->is_fixed && type != S_IFIFO;
     return inode;
 }
 
 void names_link(struct actor *actor,
-                const struct handle *file,
+                struct handle *file,
                 const struct place *place)
 {
     struct inode *inode = file->inode;
     struct call *call =
         actor_begin(actor, "link #%u %s", inode->tag, place->cell->name);
     struct version *version = cell_set(place->cell, call, inode->tag);
+    bool is_done = false;
     int rc;
 
     inode->n_links++;
     rc = sys_link(actor->program, file->path, place->path);
     if (inode_may_be_gone(inode, rc)) {
         refuse(call);
-    } else if (names_end(actor, call, place, rc)) {
+    } else if (inode->is_draft && rc != -EEXIST &&
+               !lacks_directory(place, rc)) {
+        is_done = actor_end(actor, call, file, rc); /* it commits the data */
+    } else {
+        is_done = names_end(actor, call, place, rc);
+    }
+    if (is_done) {
         cell_replace(version, values_of(0));
+    }
+    if (is_done && inode_naming(inode) == NULL) {
+        inode->naming = call;
     }
 }
 

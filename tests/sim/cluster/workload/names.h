@@ -15,13 +15,18 @@ bool names_open(struct actor *actor,
                 int flags,
                 struct handle *ret_handle);
 
-/* Create a directory or a symbolic link. NULL: it has failed. */
+/* open(2) with O_TMPFILE, for reading and writing. */
+bool names_open_draft(struct actor *actor,
+                      const struct handle *directory,
+                      struct handle *ret_handle);
+
+/* Create a directory, a symbolic link or a FIFO. NULL: it has failed. */
 struct inode *names_make(struct actor *actor,
                          const struct place *place,
                          mode_t type);
 
 void names_link(struct actor *actor,
-                const struct handle *file,
+                struct handle *file,
                 const struct place *place);
 bool names_rename(struct actor *actor,
                   const struct place *from,

@@ -2,9 +2,11 @@
 
 #include <stdlib.h>
 
+#include "tests/sim/cluster/mount/trap.h"
 #include "tests/sim/cluster/workload/attributes.h"
 #include "tests/sim/cluster/workload/data.h"
 #include "tests/sim/cluster/workload/documents.h"
+#include "tests/sim/cluster/workload/filesystem.h"
 #include "tests/sim/cluster/workload/locks.h"
 #include "tests/sim/cluster/workload/logfile.h"
 #include "tests/sim/cluster/workload/names.h"
@@ -95,7 +97,9 @@ static void allocate(struct actor *actor, struct handle *file)
 
 static void seek(struct actor *actor, struct handle *file)
 {
-    data_seek(actor, file, data_pick_span(actor).first);
+    unsigned first = data_pick_span(actor).first;
+
+    (actor_one_in(actor, 2) ? data_seek : data_seek_hole)(actor, file, first);
 }
 
 static void copy_range(struct actor *actor, struct handle *file)
@@ -120,6 +124,32 @@ static void link_file(struct actor *actor, struct handle *file)
     struct place place = tree_pick_place(actor, false);
 
     names_link(actor, file, &place);
+}
+
+/* Replace an open file by one without a name, which the later steps then use.
+ * The old one may be such a file too, and may get a name in the end. */
+static void open_nameless(struct actor *actor)
+{
+    struct handle *file = &actor->files[actor_pick(actor, ACTOR_FILES)];
+    const struct handle *directory = &tree_pick_top(actor)->directory;
+
+    if (file->inode != NULL) {
+        read_some(actor, file);
+        (actor_one_in(actor, 2) ? sync_file : attributes_stat)(actor, file);
+        link_file(actor, file);
+        (void)handle_close(actor, file);
+    }
+    if (actor_one_in(actor, 3)) {
+        struct place place = tree_private_place(directory);
+
+        (void)names_open(actor, &place, O_RDWR | O_CREAT | O_EXCL, file);
+        (void)names_remove(actor, &place, false);
+    } else {
+        (void)names_open_draft(actor, directory, file);
+    }
+    if (file->inode != NULL) {
+        write_some(actor, file);
+    }
 }
 
 static void use_attributes(struct actor *actor, struct handle *file)
@@ -167,11 +197,29 @@ static void unlink_name(struct actor *actor)
     }
 }
 
-static void make_symlink(struct actor *actor)
+/* Files cannot be opened under that name meanwhile, so it is often brief. */
+static void make_special(struct actor *actor, mode_t type)
 {
     struct place place = tree_pick_place(actor, false);
+    struct stat stat;
 
-    (void)names_make(actor, &place, S_IFLNK);
+    if (actor_one_in(actor, 2)) {
+        (void)names_remove(actor, &place, false);
+    }
+    if (names_make(actor, &place, type) != NULL && !actor_one_in(actor, 3)) {
+        (void)names_stat(actor, &place, &stat);
+        (void)names_remove(actor, &place, false);
+    }
+}
+
+static void make_symlink(struct actor *actor)
+{
+    make_special(actor, S_IFLNK);
+}
+
+static void make_fifo(struct actor *actor)
+{
+    make_special(actor, S_IFIFO);
 }
 
 static void rename_any(struct actor *actor, bool is_directory)
@@ -393,6 +441,12 @@ static struct kind {
     { "link", 2, .take_on_file = link_file },
     { "attributes", 3, .take_on_file = use_attributes },
     { "xattrs", 2, .take_on_file = use_xattrs },
+    { "statx", 1, .take_on_file = attributes_statx },
+    { "flags", 1, .take_on_file = attributes_use_flags },
+    { "nameless", 5, .take = open_nameless },
+    { "statfs", 1, .take = filesystem_stat },
+    { "syncfs", 1, .take = filesystem_sync },
+    { "mknod", 1, .take = make_fifo },
     { "stat", 3, .take = stat_name },
     { "list", 4, .take = list, .suits_gateway = true },
     { "unlink", 3, .take = unlink_name, .suits_gateway = true },
@@ -421,7 +475,8 @@ static unsigned total_weight;
 
 void steps_choose(void)
 {
-    unsigned percent = (unsigned)choose("work.variety", 30, 90);
+    unsigned percent =
+        (unsigned)choose("work.variety", traps_are_used() ? 75 : 30, 90);
 
     permanent_percent = (unsigned)choose_scale("work.permanent_percent", 5, 90);
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {

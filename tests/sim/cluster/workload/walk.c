@@ -68,6 +68,7 @@ static void walk_entry(struct actor *actor,
     tallies[found.inode->tag].n_links =
         S_ISDIR(stat.st_mode) ? 1 : stat.st_nlink;
     if (tallies[found.inode->tag].n_names++ > 0 || S_ISLNK(stat.st_mode) ||
+        S_ISFIFO(stat.st_mode) ||
         !tree_open(actor, &found, O_RDONLY, &opened)) {
         return;
     }
@@ -98,8 +99,13 @@ static void walk_directory(struct actor *actor,
  * removal does not take what another mount has synced since. */
 static bool must_exist(const struct inode *inode)
 {
-    struct call *creation = inode->creation;
-    bool is_created =
+    struct call *creation = inode_naming(inode);
+    bool is_created;
+
+    if (creation == NULL) {
+        return false;
+    }
+    is_created =
         creation->safe_ns != NEVER || inode->needed_ns > 0 ||
         (creation->outcome == CALL_DONE && !call_is_at_risk(creation)) ||
         (inode->is_promised && creation->life == creation->mount->n_losses);
