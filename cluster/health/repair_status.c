@@ -112,6 +112,21 @@ static int count_down_draining(const struct cluster_status *status)
     return n;
 }
 
+/* Count the draining nodes that are dead. Their death changes no layout, so no
+ * search follows it, and the recorded margins may still count their blocks. */
+static int count_dead_draining(const struct cluster_status *status)
+{
+    int n = 0;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const struct cluster_node *node = &status->map->nodes[i];
+
+        n += node->is_draining && node->is_dead &&
+             !has_blocks(&status->nodes[i]);
+    }
+    return n;
+}
+
 /* The margin of a shard's queued objects while up to `n_down` nodes of a stripe
  * are absent. An absent node costs an object nothing if the leader already
  * counts its block as lost. Without groups, the result is a lower bound. */
@@ -133,6 +148,20 @@ static int find_margin(const struct cluster_status *status,
         margin = MIN(margin, group->margin - MAX(n, 0));
     }
     return MAX(margin, least);
+}
+
+/* As find_margin(), with `n_doubtful` further absent nodes that the leader may
+ * or may not have accounted for. They lower what status promises, but do not
+ * make it report unavailable data. */
+static int find_safe_margin(const struct cluster_status *status,
+                            const struct replica_status *leader,
+                            int n_down,
+                            int n_doubtful)
+{
+    int most = find_margin(status, leader, n_down);
+    int least = find_margin(status, leader, n_down + n_doubtful);
+
+    return MAX(least, MIN(most, 0));
 }
 
 /* Keep the weakest of the shards' outdated policies. */
@@ -172,6 +201,7 @@ struct repair_status status_repair(const struct cluster_status *status)
     uint64_t layout = cluster_map_layout(status->map);
     const struct policy_list used = status_list_policies(status);
     int n_down = count_down_assigned(status) + count_down_draining(status);
+    int n_doubtful = count_dead_draining(status);
     struct repair_status repair = {
         .margin = INT_MAX,
         .margin_max = INT_MAX,
@@ -190,8 +220,9 @@ struct repair_status status_repair(const struct cluster_status *status)
             repair.n_unchecked_shards++;
         }
         if (leader != NULL && leader->n_repair > 0) {
-            repair.margin =
-                MIN(repair.margin, find_margin(status, leader, n_down));
+            int margin = find_safe_margin(status, leader, n_down, n_doubtful);
+
+            repair.margin = MIN(repair.margin, margin);
             repair.n_objects += leader->n_repair;
             repair.n_endangered += leader->n_endangered;
             repair.n_lost += leader->n_lost;
