@@ -44,10 +44,22 @@ static void report_narrow(const struct log_env *wide,
     }
 }
 
+/* The cluster ends the spilling too if the cold tier lacks nodes, but objects
+ * that were begun before that would wait for those nodes. */
+static const struct log_env *choose_tier(const struct log_env *env)
+{
+    return env->policy.is_spilled &&
+                   write_outage_effect(env->objio, &env->policy, NULL) ==
+                       OUTAGE_BLOCKS
+               ? env->hot
+               : env;
+}
+
 /* Without memory this returns `wide`, whose objects then cannot be stored. */
 const struct log_env *log_env_fit(const struct log_env *env)
 {
-    const struct log_env *wide = env->policy.is_narrow ? env->wide : env;
+    const struct log_env *wide =
+        choose_tier(env->policy.is_narrow ? env->wide : env);
     struct objio_policy policy = wide->policy;
     struct narrow_env *found;
 

@@ -1,5 +1,6 @@
-/* The parameters of new objects: those of a policy, or of a narrower code while
- * too few nodes are up for that (common/object/write_outage.h). Thread-safe. */
+/* The parameters of new objects: those of a policy, or of a narrower code or
+ * the hot tier while too few nodes are up for that
+ * (common/object/write_outage.h). Thread-safe. */
 #pragma once
 
 #include "client/data/stripe_log.h"

@@ -52,6 +52,7 @@ struct log_env {
      * those the env that it stands in for. */
     struct narrow_env *_Atomic *narrow;
     const struct log_env *wide;
+    const struct log_env *hot; /* borrowed; only if the policy `is_spilled` */
 } REBUILT;
 
 /* How long stored stripes stay in memory. */

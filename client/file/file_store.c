@@ -160,11 +160,13 @@ static void enlarge_blocks(const struct file_store *store,
 }
 
 /* The store's lock is held. NULL when out of memory. */
-static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
+static struct policy_env *add_policy(struct file_store *store,
+                                     uint32_t policy,
+                                     const struct log_env *hot)
 {
     struct policy_env *added = calloc(1, sizeof *added);
-    struct objio_policy how =
-        policy_to_objio(policy & ~ENV_LARGE_BLOCKS, &store->config.policy);
+    struct objio_policy how = policy_to_objio(
+        policy_cold(policy & ~ENV_LARGE_BLOCKS), &store->config.policy);
     uint32_t unit = how.unit;
 
     if (added == NULL) {
@@ -173,7 +175,9 @@ static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
     if ((policy & ENV_LARGE_BLOCKS) != 0) {
         enlarge_blocks(store, &how);
     }
+    how.is_spilled = hot != NULL;
     added->env = store->env;
+    added->env.hot = hot;
     log_env_set_policy(&added->env, &how);
     added->env.is_large = how.unit > unit;
     hash_table_insert(&store->policies, &added->link, hash_u64(policy));
@@ -183,19 +187,24 @@ static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
 uint32_t file_store_resolve(const struct file_store *store, uint32_t policy)
 {
     const struct file_store_config *config = &store->config;
+    uint32_t tier;
 
     if (policy == 0 && config->newest_policy != NULL) {
         policy = __atomic_load_n(config->newest_policy, __ATOMIC_RELAXED);
     }
-    policy = policy_for_writes(
+    tier = policy_for_writes(
         policy, config->spilling != NULL
                     ? __atomic_load_n(config->spilling, __ATOMIC_RELAXED)
                     : 0);
-    return policy != policy_pack(config->policy.k, config->policy.m) ? policy
-                                                                     : 0;
+    if (tier != policy_hot(policy)) {
+        return (policy & ~ENV_LARGE_BLOCKS) | ENV_SPILLED;
+    }
+    return tier != policy_pack(config->policy.k, config->policy.m) ? tier : 0;
 }
 
-const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
+static const struct log_env *find_env(struct file_store *store,
+                                      uint32_t policy,
+                                      const struct log_env *hot)
 {
     struct policy_env *found;
 
@@ -206,9 +215,20 @@ const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
     found = HASH_ENTRY(hash_table_find(&store->policies, hash_u64(policy)),
                        struct policy_env, link);
     if (found == NULL) {
-        found = add_policy(store, policy);
+        found = add_policy(store, policy, hot);
     }
     return found != NULL ? &found->env : NULL;
+}
+
+const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
+{
+    const struct log_env *hot;
+
+    if ((policy & ENV_SPILLED) == 0) {
+        return find_env(store, policy, NULL);
+    }
+    hot = find_env(store, policy_hot(policy), NULL);
+    return hot != NULL ? find_env(store, policy, hot) : NULL;
 }
 
 static int init_parts(struct file_store *store)

@@ -21,6 +21,10 @@
 #define LARGE_BLOCK_FACTOR 4u
 #define LARGE_STRIPE_MAX   (4u << 20) /* data bytes */
 
+/* Another such bit. The policy has two tiers, and stands for the cold one. Both
+ * bits take the place of its period. */
+#define ENV_SPILLED (1u << 30)
+
 /* How often `writeback` runs while data is dirty. */
 #define FILE_STORE_TICK_MS 250
 
@@ -68,5 +72,6 @@ struct file_store {
 const struct log_env *file_store_env(struct file_store *store, uint32_t policy);
 
 /* The policy for a new object of a file that has `policy`, as file_store_env()
- * takes it. It has one tier, and 0 stands for the store's configured policy. */
+ * takes it. It has one tier or ENV_SPILLED, and 0 stands for the store's
+ * configured policy. */
 uint32_t file_store_resolve(const struct file_store *store, uint32_t policy);

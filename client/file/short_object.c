@@ -82,8 +82,8 @@ int short_object_append(struct short_object *object,
     return rc;
 }
 
-/* A narrow code has shorter stripes, and the parity of one would overwrite the
- * data of the next. */
+/* For another code than the buffer was made for. Its parity might not fit, or
+ * overwrite the data of the next stripe. */
 static int put_in_parts(const struct short_object *object,
                         const struct log_env *env,
                         struct object_writer *writer)
@@ -124,7 +124,7 @@ static int store_in(const struct short_object *object,
         return rc;
     }
     ret_info->unit = object_writer_unit(writer);
-    rc = env->policy.is_narrow
+    rc = env != file_store_env(object->store, object->resolved)
              ? put_in_parts(object, env, writer)
              : object_writer_put(writer, 0, object->buf, object->size);
     if (rc == 0) {

@@ -33,6 +33,7 @@ struct objio_policy {
     bool is_compressed; /* compress new objects before that */
     uint8_t disk_class; /* which the caller puts into the ids of new objects */
     bool is_narrow;     /* it stands in for a wider one: see policy_narrow() */
+    bool is_spilled;    /* it stands in for a hot tier: see write_outage.h */
 };
 
 /* Set in the `unit` of a compressed object, in memory, in messages and in the

@@ -232,10 +232,10 @@ static bool is_short_locked(const struct objio *objio,
 }
 
 /* Whether the outage leaves the writer's own list too few nodes. If so,
- * `*ret_can_narrow` is whether a narrower code would do. */
+ * `*ret_can_switch` is whether the caller has another policy to turn to. */
 static bool lacks_locked(const struct object_writer *writer,
                          const struct write_outage *outage,
-                         bool *ret_can_narrow)
+                         bool *ret_can_switch)
 {
     struct objio *objio = writer->objio;
     struct objio_policy narrow = writer->policy;
@@ -245,7 +245,9 @@ static bool lacks_locked(const struct object_writer *writer,
             write_quorum_get(writer)) {
         return false;
     }
-    *ret_can_narrow = objio->may_narrow && policy_narrow(&narrow, outage->n_up);
+    *ret_can_switch =
+        narrow.is_spilled ||
+        (objio->may_narrow && policy_narrow(&narrow, outage->n_up));
     return true;
 }
 
@@ -253,14 +255,14 @@ static int decide(const struct object_writer *writer,
                   struct write_outage *outage,
                   bool has_timed_out)
 {
-    bool can_narrow;
+    bool can_switch;
 
     LOCK_GUARD(&writer->objio->outage_lock);
-    if (!lacks_locked(writer, outage, &can_narrow)) {
+    if (!lacks_locked(writer, outage, &can_switch)) {
         return 0;
     }
-    outage->is_blocking = !can_narrow;
-    if (can_narrow) {
+    outage->is_blocking = !can_switch;
+    if (can_switch) {
         return is_steady_locked(outage) ? -ERR_TOO_WIDE : 0;
     }
     if (has_timed_out) {
@@ -371,8 +373,8 @@ bool write_outage_will_narrow(const struct object_writer *writer)
 {
     struct write_outage *outage =
         outage_of(writer->objio, object_id_class(&writer->id));
-    bool can_narrow = false;
+    bool can_switch = false;
 
     LOCK_GUARD(&writer->objio->outage_lock);
-    return lacks_locked(writer, outage, &can_narrow) && can_narrow;
+    return lacks_locked(writer, outage, &can_switch) && can_switch;
 }

@@ -9,6 +9,8 @@
  * - fail with -ERR_TOO_WIDE if a narrower code is allowed and fits, once the
  *   number of nodes has been steady for a moment. The caller stores the bytes
  *   in a new object, with the policy from write_outage_fit();
+ * - fail in the same way if the policy `is_spilled`. If no narrower code fits,
+ *   the caller returns to the hot tier;
  * - otherwise wait until their timeout. Once one has done so in vain, later
  *   ones fail at once with -EHOSTUNREACH, unless the objio `is_hard`.
  *

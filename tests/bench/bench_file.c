@@ -18,8 +18,10 @@
 
 #define TOTAL ((uint64_t)1 << 30)
 
-static const struct objio_policy ec42 = { 4,     2,     256u << 10, 5,
-                                          false, false, 0,          false };
+static const struct objio_policy ec42 = { .k = 4,
+                                          .m = 2,
+                                          .unit = 256u << 10,
+                                          .min_write = 5 };
 
 static double cpu_seconds(void)
 {

@@ -4,8 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const struct objio_policy ec42 = { 4,     2,     256u * KIB, 5,
-                                          false, false, 0,          false };
+static const struct objio_policy ec42 = { .k = 4,
+                                          .m = 2,
+                                          .unit = 256u * KIB,
+                                          .min_write = 5 };
 
 struct file_fake *fake;
 uint8_t *bytes;

@@ -14,9 +14,15 @@
 
 #define GUARD_BYTE 0xa5
 
-const struct objio_policy ec42 = { 4, 2, UNIT, 5, false, false, 0, false };
+const struct objio_policy ec42 = { .k = 4,
+                                   .m = 2,
+                                   .unit = UNIT,
+                                   .min_write = 5 };
 
-const struct objio_policy small42 = { 4, 2, 4096, 5, false, false, 0, false };
+const struct objio_policy small42 = { .k = 4,
+                                      .m = 2,
+                                      .unit = 4096,
+                                      .min_write = 5 };
 
 uint64_t random_state = 1;
 

@@ -7,9 +7,10 @@
 struct block_fake *fake;
 struct placement *placement;
 struct objio *objio;
-const struct objio_policy policy = {
-    K, M, UNIT, K + 1, false, false, 0, false
-};
+const struct objio_policy policy = { .k = K,
+                                     .m = M,
+                                     .unit = UNIT,
+                                     .min_write = K + 1 };
 struct object_info object;
 
 void put_object(void)

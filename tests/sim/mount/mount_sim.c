@@ -110,7 +110,7 @@ int __wrap_cluster_client_get_map(struct rpc_client *rpc,
     map->feature_level = FEATURE_LEVEL_MAX;
     map->strict_policy = true;
     map->policy =
-        (struct objio_policy){ 4, 2, 262144, 5, false, false, 0, false };
+        (struct objio_policy){ .k = 4, .m = 2, .unit = 262144, .min_write = 5 };
     map->n_assigned = 6;
     map->n_shards = shards_of_map;
     map->refs = 1;

@@ -42,10 +42,14 @@ struct world {
     uint8_t *scratch;
 };
 
-static const struct objio_policy small42 = { 4,     2,     16384, 5,
-                                             false, false, 0,     false };
-static const struct objio_policy ec42 = { 4,     2,     256u << 10, 5,
-                                          false, false, 0,          false };
+static const struct objio_policy small42 = { .k = 4,
+                                             .m = 2,
+                                             .unit = 16384,
+                                             .min_write = 5 };
+static const struct objio_policy ec42 = { .k = 4,
+                                          .m = 2,
+                                          .unit = 256u << 10,
+                                          .min_write = 5 };
 
 static uint64_t next(struct world *w, uint64_t below)
 {

@@ -12,8 +12,9 @@
 
 static void start(bool discard)
 {
-    static const struct objio_policy ec42 = { 4,     2,     256u * KIB, 5,
-                                              false, false, 0,          false };
+    static const struct objio_policy ec42 = {
+        .k = 4, .m = 2, .unit = 256u * KIB, .min_write = 5
+    };
     const struct file_fake_config config = { .policy = &ec42,
                                              .cache_size =
                                                  (uint64_t)CACHE_MIB * MIB,

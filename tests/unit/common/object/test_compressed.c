@@ -16,11 +16,11 @@
 #define COUNT(array) ((int)(sizeof(array) / sizeof(array)[0]))
 
 static const struct objio_policy policies[] = {
-    { 4, 2, UNIT, 5, false, true, 0, false },
-    { 4, 2, UNIT, 5, true, true, 0, false },
-    { 1, 2, UNIT, 2, false, true, 0, false },
-    { 3, 2, 4096, 4, true, true, 0, false },
-    { 16, 2, 1u << 20, 17, false, true, 0, false },
+    { 4, 2, UNIT, 5, false, true, 0, false, false },
+    { 4, 2, UNIT, 5, true, true, 0, false, false },
+    { 1, 2, UNIT, 2, false, true, 0, false, false },
+    { 3, 2, 4096, 4, true, true, 0, false, false },
+    { 16, 2, 1u << 20, 17, false, true, 0, false, false },
 };
 
 static const uint64_t sizes[] = { 1,         256,    257,

@@ -62,14 +62,14 @@ END_TEST
 START_TEST(arguments_out_of_range_are_refused)
 {
     static const struct objio_policy wrong[] = {
-        { 0, 2, UNIT, 1, false, false, 0, false },
-        { 17, 2, UNIT, 17, false, false, 0, false },
-        { 4, 9, UNIT, 5, false, false, 0, false },
-        { 4, 2, UNIT, 3, false, false, 0, false },
-        { 4, 2, UNIT, 7, false, false, 0, false },
-        { 4, 2, 0, 5, false, false, 0, false },
-        { 4, 2, UNIT + 512, 5, false, false, 0, false },
-        { 4, 2, UNIT * 8, 5, false, false, 0, false },
+        { .k = 0, .m = 2, .unit = UNIT, .min_write = 1 },
+        { .k = 17, .m = 2, .unit = UNIT, .min_write = 17 },
+        { .k = 4, .m = 9, .unit = UNIT, .min_write = 5 },
+        { .k = 4, .m = 2, .unit = UNIT, .min_write = 3 },
+        { .k = 4, .m = 2, .unit = UNIT, .min_write = 7 },
+        { .k = 4, .m = 2, .unit = 0, .min_write = 5 },
+        { .k = 4, .m = 2, .unit = UNIT + 512, .min_write = 5 },
+        { .k = 4, .m = 2, .unit = UNIT * 8, .min_write = 5 },
     };
     struct cluster *c = new_cluster(6, &ec42);
     struct object_id id = { 1, 1 };
@@ -346,13 +346,13 @@ struct policy_case {
 };
 
 static const struct policy_case policies[] = {
-    { { 1, 0, 4096, 1, false, false, 0, false }, 1 },
-    { { 1, 2, 4096, 2, false, false, 0, false }, 3 },
-    { { 2, 1, 8192, 2, false, false, 0, false }, 3 },
-    { { 8, 3, 4096, 9, false, false, 0, false }, 11 },
-    { { 16, 8, 4096, 17, false, false, 0, false }, 24 },
-    { { 4, 2, 4096, 5, false, false, 0, false }, 9 },
-    { { 4, 0, 4096, 4, false, false, 0, false }, 4 },
+    { { .k = 1, .m = 0, .unit = 4096, .min_write = 1 }, 1 },
+    { { .k = 1, .m = 2, .unit = 4096, .min_write = 2 }, 3 },
+    { { .k = 2, .m = 1, .unit = 8192, .min_write = 2 }, 3 },
+    { { .k = 8, .m = 3, .unit = 4096, .min_write = 9 }, 11 },
+    { { .k = 16, .m = 8, .unit = 4096, .min_write = 17 }, 24 },
+    { { .k = 4, .m = 2, .unit = 4096, .min_write = 5 }, 9 },
+    { { .k = 4, .m = 0, .unit = 4096, .min_write = 4 }, 4 },
 };
 
 START_TEST(every_policy_survives_m_lost_nodes)

@@ -109,6 +109,19 @@ START_TEST(full_nodes_narrow_no_code)
 }
 END_TEST
 
+START_TEST(a_spilled_object_does_not_wait_for_its_nodes)
+{
+    struct cluster *c = new_cluster(6, &small42);
+
+    c->policy.is_spilled = true;
+    begin_object(c, 10000);
+    set_modes(c, 2, FAKE_DOWN);
+    ck_assert_int_eq(put_stripe(c, 0), -ERR_TOO_WIDE);
+    ck_assert(write_outage_effect(c->objio, &small42, NULL) == OUTAGE_BLOCKS);
+    free_cluster(c);
+}
+END_TEST
+
 /* Narrower codes are off, or a single node is left. */
 START_TEST(only_the_first_impossible_write_waits)
 {
@@ -155,6 +168,7 @@ int main(void)
         tcase, an_object_is_too_wide_and_its_successor_survives_two_losses, 0,
         2);
     tcase_add_test(tcase, full_nodes_narrow_no_code);
+    tcase_add_test(tcase, a_spilled_object_does_not_wait_for_its_nodes);
     tcase_add_loop_test(tcase, only_the_first_impossible_write_waits, 0, 2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
