@@ -13,6 +13,7 @@
 #include "common/log.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/thread/lock_guard.h"
+#include "storaged/meta/service/follower_room.h"
 #include "storaged/meta/service/meta_admission.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"
@@ -399,6 +400,19 @@ static int balance_new(struct metadata *metadata)
     return leader_balance_new(&config, &metadata->balance);
 }
 
+static int room_of_followers_new(struct metadata *metadata)
+{
+    const struct follower_room_config config = {
+        .raft = metadata->raft,
+        .space = metadata->room,
+        .reserve = metadata->config.reserve,
+        .is_up = is_up,
+        .context = metadata,
+    };
+
+    return follower_room_new(&config, &metadata->follower_room);
+}
+
 static int members_new(struct metadata *metadata,
                        struct reconciler **ret_reconciler)
 {
@@ -532,6 +546,9 @@ int metadata_open(struct metadata *metadata,
         rc = balance_new(metadata); /* the replicas use it */
     }
     if (rc == 0) {
+        rc = room_of_followers_new(metadata);
+    }
+    if (rc == 0) {
         rc = metadata_replicas_open(metadata, msg);
     }
     if (rc == 0) {
@@ -539,6 +556,9 @@ int metadata_open(struct metadata *metadata,
     }
     if (rc == 0) {
         rc = leader_balance_start(metadata->balance);
+    }
+    if (rc == 0) {
+        rc = follower_room_start(metadata->follower_room);
     }
     if (rc == 0) {
         rc = followers_new(metadata);
@@ -561,6 +581,7 @@ void metadata_close(struct metadata *metadata)
     if (metadata->balance != NULL) {
         leader_balance_stop(metadata->balance);
     }
+    follower_room_stop(metadata->follower_room);
     if (raft != NULL) {
         raft_node_resign(raft, clock_mono_ms() + RESIGN_MS);
     }
@@ -574,6 +595,8 @@ void metadata_close(struct metadata *metadata)
     metadata_replicas_close(metadata);
     leader_balance_free(metadata->balance);
     metadata->balance = NULL;
+    follower_room_free(metadata->follower_room);
+    metadata->follower_room = NULL;
     txn_runner_stop(metadata->txns);
     copy_source_stop(metadata->copies);
     if (raft != NULL) {

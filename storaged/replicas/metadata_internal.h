@@ -57,7 +57,8 @@ struct metadata {
     struct thread_pool *installers;    /* owned */
     /* owned; atomic: set once it accepts frames */
     struct raft_node *raft;
-    struct leader_balance *balance; /* owned; when open */
+    struct leader_balance *balance;      /* owned; when open */
+    struct follower_room *follower_room; /* owned */
     struct shard_host host;
     struct metadata_bootstrap_info
         bootstrap; /* holds a map reference; when open */

@@ -127,6 +127,7 @@ static struct meta_service_config service_config(struct metadata *metadata,
         .news_context = metadata->config.news_context,
         .resign = resign,
         .resign_context = metadata,
+        .followers = metadata->follower_room,
         .mono_ms = metadata->config.mono_ms,
     };
 }

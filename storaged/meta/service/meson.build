@@ -1,5 +1,6 @@
 storaged_sources += files(
   'checker.c',
+  'follower_room.c',
   'history_service.c',
   'hold_service.c',
   'lease_flush.c',

@@ -13,6 +13,7 @@
 #include "common/log.h"
 #include "common/op_flags.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/service/follower_room.h"
 #include "storaged/meta/session/space_grants.h"
 #include "storaged/state/space.h"
 
@@ -190,6 +191,25 @@ static int take_for_undo(struct meta_admission *admission,
     return space_take(&admission->undo_space, MAX(bytes, backlog), false);
 }
 
+/* No other leader would have a majority with room either. */
+static int take_on_followers(const struct meta_admission_config *config,
+                             uint64_t bytes,
+                             uint64_t granted)
+{
+    static struct log_limit limit;
+    uint32_t shard = shard_number(config->shard);
+    uint64_t dropped;
+    int rc = config->followers != NULL && bytes + granted > 0
+                 ? follower_room_take(config->followers, shard, bytes, granted)
+                 : 0;
+
+    if (rc == -ENOSPC && log_limit_allow(&limit, 60000, &dropped)) {
+        log_warn("too few replicas have disk space for metadata shard=%" PRIu32,
+                 shard);
+    }
+    return rc == -EAGAIN ? -EREMCHG : rc;
+}
+
 int meta_admission_take(struct meta_admission *admission,
                         const Gabion__SubmitRequest *request)
 {
@@ -238,7 +258,7 @@ int meta_admission_take(struct meta_admission *admission,
                        bytes + kept + removed + granted)) {
         return -EREMCHG;
     }
-    return rc;
+    return rc != 0 ? rc : take_on_followers(config, bytes, granted);
 }
 
 int meta_admission_take_chunk(struct meta_admission *admission,
@@ -275,6 +295,19 @@ bool meta_admission_is_nearly_full(struct meta_admission *admission)
     return space_available(&admission->log_space) == 0;
 }
 
+/* The space above the reserve on this node, and on a majority. */
+static uint64_t find_available(struct meta_admission *admission)
+{
+    const struct meta_admission_config *config = &admission->config;
+    uint64_t own = space_available(&admission->space);
+    uint64_t others =
+        config->followers != NULL
+            ? follower_room_get(config->followers, shard_number(config->shard))
+            : UINT64_MAX;
+
+    return MIN(own, others);
+}
+
 uint64_t meta_admission_grant(struct meta_admission *admission,
                               uint64_t session,
                               bool is_wanted)
@@ -283,7 +316,7 @@ uint64_t meta_admission_grant(struct meta_admission *admission,
                                    FEATURE_LEVEL_GRANTS;
 
     return space_grants_renew(admission->grants, session,
-                              grants ? space_available(&admission->space) : 0,
+                              grants ? find_available(admission) : 0,
                               clock_mono_ms());
 }
 

@@ -10,6 +10,7 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/shard/shard.h"
 
+struct follower_room;
 struct meta_admission;
 
 struct meta_admission_config {
@@ -23,6 +24,8 @@ struct meta_admission_config {
      * leadership to it. Must not block. NULL: no other node has space. */
     bool (*resign)(void *context, uint32_t shard, uint64_t bytes);
     void *resign_context; /* borrowed, for resign */
+
+    struct follower_room *followers; /* borrowed; NULL: they have room */
 };
 
 /* Errors: -ENOMEM; those of open(2) and fstatvfs(3) */
@@ -32,8 +35,8 @@ void meta_admission_free(
     struct meta_admission *admission); /* NULL is allowed */
 
 /* Reserve disk space for the ops of a valid request. Errors: -ENOSPC; -EREMCHG
- * this node is full, but one with free space may become the leader; those of
- * fstatvfs(3) */
+ * this node is full, but one with free space may become the leader, or the
+ * followers' room must be queried first; those of fstatvfs(3) */
 MUST_CHECK int meta_admission_take(struct meta_admission *admission,
                                    const Gabion__SubmitRequest *request);
 

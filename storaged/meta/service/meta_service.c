@@ -299,8 +299,8 @@ static int admission_new(struct meta_service *service,
                          const struct meta_service_config *config)
 {
     const struct meta_admission_config admission = {
-        service->shard, config->shard.path, config->reserve, config->resign,
-        config->resign_context
+        service->shard, config->shard.path,     config->reserve,
+        config->resign, config->resign_context, config->followers
     };
 
     return meta_admission_new(&admission, &service->admission);

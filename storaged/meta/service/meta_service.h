@@ -73,6 +73,8 @@ struct meta_service_config {
     bool (*resign)(void *context, uint32_t shard, uint64_t bytes);
     void *resign_context; /* borrowed, for resign */
 
+    struct follower_room *followers; /* borrowed; NULL: they have room */
+
     int64_t (*mono_ms)(void); /* session clock; NULL: clock_mono_ms */
 };
 

@@ -260,6 +260,27 @@ START_TEST(a_minority_with_room_does_not_take_the_lead)
 }
 END_TEST
 
+/* One follower is full, and then the other fills up or stops. */
+START_TEST(a_leader_with_room_does_not_fill_its_majority)
+{
+    struct mount mount = start_led_by_first(3);
+
+    set_free(2, 0);
+    for (unsigned i = 0; i < 15; i++) {
+        ck_assert_int_eq(create(&mount), 0);
+        pause_ms(100);
+    }
+    if (_i == 0) {
+        set_free(3, 0);
+    } else {
+        metadata_world_stop(&world, 3);
+    }
+    wait_for_answer(&mount, -ENOSPC, 0);
+    set_free(2, MUCH);
+    wait_for_answer(&mount, 0, -ENOSPC);
+}
+END_TEST
+
 /* The error of a create that only this node is asked for. */
 static int try_create(struct mount *mount, uint32_t node)
 {
@@ -328,6 +349,8 @@ int main(void)
     tcase_add_test(tcase, a_minority_with_room_does_not_take_the_lead);
     tcase_add_test(
         tcase, nobody_is_refused_while_a_node_that_may_have_room_is_awaited);
+    tcase_add_loop_test(tcase, a_leader_with_room_does_not_fill_its_majority, 0,
+                        2);
     tcase_add_test(tcase, a_lone_replica_without_room_says_so);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

@@ -1,0 +1,265 @@
+#include "storaged/meta/service/follower_room.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/sorted.h"
+#include "common/thread/lock_guard.h"
+#include "common/thread/worker.h"
+#include "storaged/meta/service/meta_router.h"
+#include "storaged/meta/service/meta_space.h"
+#include "storaged/raft/raft_node.h"
+
+/* Blocks fill the same disks. An op therefore causes a query after this time,
+ * or once ops have taken this fraction of the reserve. */
+#define REFRESH_MS      1000
+#define REFRESH_DIVISOR 8u
+
+/* After an op has found too little room, the followers are polled for longer
+ * than a client waits between its attempts. */
+#define SHORTAGE_MS 3000
+#define POLL_MS     100
+
+/* A follower that lacks entries of this age does not count, because the others
+ * would have to commit without it. */
+#define LAG_MS 1000
+
+#define PAUSE_MS 10
+
+struct account {
+    uint64_t room;  /* at the last query */
+    uint64_t taken; /* since that query began */
+    int64_t queried_ms;
+    int64_t shortage_begin_ms;
+    int64_t shortage_end_ms;
+    bool is_due;
+};
+
+/* Earlier commit indexes of a shard. */
+struct progress {
+    uint64_t old; /* from at least LAG_MS ago */
+    uint64_t recent;
+    int64_t recent_ms;
+};
+
+struct follower_room {
+    struct follower_room_config config;
+    struct worker worker;
+    struct progress progress[META_SHARDS_MAX]; /* only the worker uses it */
+    pthread_mutex_t lock;                      /* guards what follows */
+    struct account accounts[META_SHARDS_MAX];
+};
+
+/* ---------------------------------------------------------------- admission */
+
+/* Space may have been freed since an older query, so that refuses no op. */
+static int refuse(struct account *account, uint64_t size, int64_t now_ms)
+{
+    if (now_ms >= account->shortage_end_ms) {
+        account->shortage_begin_ms = now_ms;
+    }
+    account->shortage_end_ms = now_ms + SHORTAGE_MS;
+    return size > account->room &&
+                   account->queried_ms > account->shortage_begin_ms
+               ? -ENOSPC
+               : -EAGAIN;
+}
+
+int follower_room_take(struct follower_room *room,
+                       uint32_t shard,
+                       uint64_t size,
+                       uint64_t granted_size)
+{
+    struct account *account = &room->accounts[shard];
+    int64_t now_ms = clock_mono_ms();
+    int rc = 0;
+
+    assert(shard < META_SHARDS_MAX);
+    LOCK_GUARD(&room->lock);
+    if (size > 0 && account->taken + size > account->room) {
+        rc = refuse(account, size, now_ms);
+    } else {
+        account->taken += size + granted_size;
+    }
+    if (!account->is_due &&
+        (rc == -EAGAIN || now_ms - account->queried_ms >= REFRESH_MS ||
+         account->taken > room->config.reserve / REFRESH_DIVISOR)) {
+        account->is_due = true;
+        worker_wake(&room->worker);
+    }
+    return rc;
+}
+
+uint64_t follower_room_get(struct follower_room *room, uint32_t shard)
+{
+    assert(shard < META_SHARDS_MAX);
+    LOCK_GUARD(&room->lock);
+    return room->accounts[shard].room;
+}
+
+/* ------------------------------------------------------------------ queries */
+
+struct followers {
+    const struct raft_view *view;       /* borrowed */
+    uint64_t matches[RAFT_MEMBERS_MAX]; /* the last entry of each voter */
+};
+
+/* For raft_node_call(). */
+static int read_matches(struct raft_group *group,
+                        uint64_t now_ms,
+                        void *context)
+{
+    struct followers *followers = context;
+
+    (void)now_ms;
+    for (size_t i = 0; i < followers->view->n_voters; i++) {
+        if (raft_group_get_match(group, followers->view->voters[i].id,
+                                 &followers->matches[i]) != 0) {
+            followers->matches[i] = 0;
+        }
+    }
+    return 0;
+}
+
+/* List the nodes of the voters that keep up. Returns their number. */
+static size_t list_current(struct follower_room *room,
+                           uint32_t shard,
+                           const struct raft_view *view,
+                           uint32_t ret_nodes[RAFT_MEMBERS_MAX])
+{
+    const struct follower_room_config *config = &room->config;
+    struct progress *progress = &room->progress[shard];
+    struct followers followers = { .view = view };
+    int64_t now_ms = clock_mono_ms();
+    size_t n = 0;
+
+    if (now_ms - progress->recent_ms >= LAG_MS) {
+        *progress =
+            (struct progress){ progress->recent, view->committed, now_ms };
+    }
+    if (raft_node_call(config->raft, shard, read_matches, &followers) != 0) {
+        return 0;
+    }
+    for (size_t i = 0; i < view->n_voters; i++) {
+        if (followers.matches[i] >= progress->old &&
+            config->is_up(config->context, view->voters[i].node)) {
+            ret_nodes[n++] = view->voters[i].node;
+        }
+    }
+    return n;
+}
+
+/* Without the replies of a majority the room is unknown. Ops must then wait for
+ * the nodes, and not fail. */
+static uint64_t query(struct follower_room *room, uint32_t shard)
+{
+    Gabion__RoomReply *replies[RAFT_MEMBERS_MAX];
+    uint64_t sizes[RAFT_MEMBERS_MAX];
+    uint32_t nodes[RAFT_MEMBERS_MAX];
+    struct raft_view view;
+    size_t n_nodes;
+    size_t n = 0;
+
+    if (raft_node_view(room->config.raft, shard, &view) != 0 ||
+        !view.is_leader || view.n_needed == 0) {
+        return UINT64_MAX;
+    }
+    n_nodes = list_current(room, shard, &view, nodes);
+    if (n_nodes < view.n_needed) {
+        return UINT64_MAX;
+    }
+    meta_space_query(room->config.space, nodes, n_nodes, replies);
+    for (size_t i = 0; i < n_nodes; i++) {
+        if (replies[i] != NULL) {
+            sizes[n++] = replies[i]->available;
+            gabion__room_reply__free_unpacked(replies[i], NULL);
+        }
+    }
+    SORT(sizes, n, by_u64);
+    return n >= view.n_needed ? sizes[n - view.n_needed] : UINT64_MAX;
+}
+
+/* Advance `*shard` to the next one for which a query is due, if there is any.
+ * `*ret_taken` is what its ops have taken so far. */
+static bool find_due(struct follower_room *room,
+                     uint32_t *shard,
+                     uint64_t *ret_taken)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    LOCK_GUARD(&room->lock);
+    for (; *shard < META_SHARDS_MAX; ++*shard) {
+        const struct account *account = &room->accounts[*shard];
+
+        if (account->is_due || now_ms < account->shortage_end_ms) {
+            *ret_taken = account->taken;
+            return true;
+        }
+    }
+    return false;
+}
+
+static int64_t step(void *context)
+{
+    struct follower_room *room = context;
+    int64_t wait_ms = WORKER_NO_TIMER;
+    uint64_t taken;
+
+    for (uint32_t shard = 0; find_due(room, &shard, &taken); shard++) {
+        struct account *account = &room->accounts[shard];
+        int64_t begin_ms = clock_mono_ms();
+        uint64_t size = query(room, shard);
+
+        LOCK_GUARD(&room->lock);
+        assert(account->taken >= taken);
+        account->room = size;
+        account->taken -= taken;
+        account->queried_ms = begin_ms;
+        account->is_due = false;
+        wait_ms = begin_ms < account->shortage_end_ms ? POLL_MS : wait_ms;
+    }
+    return wait_ms;
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+int follower_room_new(const struct follower_room_config *config,
+                      struct follower_room **ret_room)
+{
+    struct follower_room *room = calloc(1, sizeof *room);
+
+    if (room == NULL) {
+        return -ENOMEM;
+    }
+    room->config = *config;
+    (void)pthread_mutex_init(&room->lock, NULL);
+    for (size_t i = 0; i < META_SHARDS_MAX; i++) {
+        room->accounts[i].room = UINT64_MAX;
+    }
+    *ret_room = room;
+    return 0;
+}
+
+int follower_room_start(struct follower_room *room)
+{
+    return worker_start_shared(&room->worker, "follower-room", step, room,
+                               PAUSE_MS);
+}
+
+void follower_room_stop(struct follower_room *room)
+{
+    if (room != NULL) {
+        worker_stop(&room->worker);
+    }
+}
+
+void follower_room_free(struct follower_room *room)
+{
+    if (room != NULL) {
+        (void)pthread_mutex_destroy(&room->lock);
+        free(room);
+    }
+}
