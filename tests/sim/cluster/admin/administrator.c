@@ -46,6 +46,7 @@ void administrator_prepare(void)
     if (choose_flag("admin.first_policy", 35)) {
         (void)setting_commands_set_policy(&rng);
     }
+    setting_commands_prepare();
     tier_commands_prepare();
     if (has_trash()) {
         (void)gabion_require(SETTLE_NS,

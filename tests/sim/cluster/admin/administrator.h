@@ -32,6 +32,7 @@ extern const struct action shard_commands[];
 extern const struct action inspections[];
 
 void node_commands_finish(void);
+void setting_commands_prepare(void);
 void setting_commands_finish(void);
 void setting_commands_restore_default(void);
 void shard_commands_finish(void);

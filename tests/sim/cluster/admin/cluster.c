@@ -20,6 +20,7 @@ struct sim_cluster sim_cluster;
 
 static char *first_conf; /* cluster.conf */
 static unsigned n_first_nodes;
+static uint64_t plain_capacity; /* 0: the seed chooses the disks */
 
 /* ------------------------------------------------------------------ choices */
 
@@ -157,11 +158,13 @@ static struct sim_node *make_node(struct machine *host)
     node->machine = host;
     (void)snprintf(node->address, sizeof node->address, "%s", address);
     (void)snprintf(node->data, sizeof node->data, "/srv/disk%u", node->id);
-    if (choose_flag("shape.unequal_disks", 20)) {
+    if (plain_capacity != 0) {
+        capacity = plain_capacity;
+    } else if (choose_flag("shape.unequal_disks", 20)) {
         capacity *= 1 + rng_below(&rng, 3);
     }
     node->disk = disk_new(host, node->data, capacity);
-    if (choose_flag("shape.ssd", 20)) {
+    if (plain_capacity == 0 && choose_flag("shape.ssd", 20)) {
         (void)snprintf(node->metadata, sizeof node->metadata, "/srv/ssd%u",
                        node->id);
         node->ssd = disk_new(host, node->metadata, capacity);
@@ -231,17 +234,10 @@ struct sim_node *cluster_pick(struct rng *rng)
     }
 }
 
-void cluster_form(void)
+static void start_nodes(unsigned n_hosts)
 {
     struct sim_cluster *c = &sim_cluster;
-    bool is_large = choose_flag("shape.large", 4);
-    unsigned n_hosts;
 
-    n_first_nodes = (unsigned)choose("shape.nodes", 3, is_large ? 10 : 6);
-    n_hosts = choose_flag("shape.shared_hosts", 25)
-                  ? (unsigned)choose("shape.hosts", 1, n_first_nodes)
-                  : n_first_nodes;
-    c->n_shards = (unsigned)choose("shape.shards", 1, is_large ? 8 : 3);
     choose_coding(n_first_nodes);
     choose_settings();
     for (unsigned i = 0; i < n_first_nodes; i++) {
@@ -254,7 +250,31 @@ void cluster_form(void)
         configure(&c->nodes[i]);
         service_enable(&c->nodes[i]);
     }
+}
+
+void cluster_form(void)
+{
+    struct sim_cluster *c = &sim_cluster;
+    bool is_large = choose_flag("shape.large", 4);
+    unsigned n_hosts;
+
+    n_first_nodes = (unsigned)choose("shape.nodes", 3, is_large ? 10 : 6);
+    n_hosts = choose_flag("shape.shared_hosts", 25)
+                  ? (unsigned)choose("shape.hosts", 1, n_first_nodes)
+                  : n_first_nodes;
+    c->n_shards = (unsigned)choose("shape.shards", 1, is_large ? 8 : 3);
+    start_nodes(n_hosts);
     faults_disturb_formation();
+    services_await();
+    (void)gabion_require(FORM_NS, "status");
+}
+
+void cluster_form_plain(unsigned n_nodes, uint64_t capacity)
+{
+    n_first_nodes = n_nodes;
+    plain_capacity = capacity;
+    sim_cluster.n_shards = (unsigned)choose("shape.shards", 1, 2);
+    start_nodes(n_nodes);
     services_await();
     (void)gabion_require(FORM_NS, "status");
 }

@@ -64,6 +64,10 @@ extern struct sim_cluster sim_cluster;
 /* Choose the shape, start the nodes, and wait until the cluster is healthy. */
 void cluster_form(void);
 
+/* As cluster_form(), but without faults, and each node has a host of its own
+ * with one disk of `capacity` bytes. */
+void cluster_form_plain(unsigned n_nodes, uint64_t capacity);
+
 /* A machine for nodes. */
 struct machine *cluster_add_host(void);
 

@@ -131,6 +131,13 @@ static void verify_and_remove(void)
     audit_emptiness();
 }
 
+bool scenario_is_requested(void)
+{
+    return choices_are_overridden("shape.") ||
+           choices_are_overridden("fault.") || choices_are_overridden("op.") ||
+           choices_are_overridden("admin.");
+}
+
 void scenario_run(void)
 {
     prepare();

@@ -1,5 +1,10 @@
 /* The course of a run. */
 #pragma once
 
+#include <stdbool.h>
+
 /* Returns if all checks have passed. */
 void scenario_run(void);
+
+/* Whether an override concerns this scenario, so that no other should run. */
+bool scenario_is_requested(void);

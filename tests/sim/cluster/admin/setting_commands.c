@@ -22,6 +22,7 @@ static struct period {
 };
 
 static bool may_default_differ;
+static bool may_limit_repair;
 
 struct coding {
     unsigned k;
@@ -89,6 +90,7 @@ static bool limit_repair(struct rng *rng)
 {
     static const char *const limits[] = { "1M", "10M", "unlimited" };
 
+    may_limit_repair = true;
     return administrator_change(
         gabion_start("config set repair_limit %s", PICK(rng, limits)), rng);
 }
@@ -112,8 +114,19 @@ const struct action setting_commands[] = {
     { 0 },
 };
 
+void setting_commands_prepare(void)
+{
+    may_limit_repair = choose_flag("admin.slow_repair", 25);
+    if (may_limit_repair) {
+        (void)gabion_require(SETTLE_NS, "config set repair_limit 1M");
+    }
+}
+
 void setting_commands_finish(void)
 {
+    if (may_limit_repair) {
+        (void)gabion_require(SETTLE_NS, "config set repair_limit unlimited");
+    }
     for (size_t i = 0; i < sizeof periods / sizeof *periods; i++) {
         if (periods[i].may_differ) {
             (void)gabion_require(SETTLE_NS, "config set %s %" PRId64 " --yes",

@@ -8,6 +8,8 @@
 
 #define STATUS_NS (120 * SECOND)
 
+const char *const class_names[N_CLASSES] = { "hdd", "ssd" };
+
 static struct claim latest;
 static int64_t healthy_ns[SHARDS_MAX];
 
@@ -83,6 +85,23 @@ static void parse_node(const json_t *nodes,
     }
 }
 
+static struct claimed_class parse_class(const json_t *json, const char *name)
+{
+    const json_t *classes = json_object_get(json, "classes");
+    struct claimed_class class = { .is_spilling = false };
+
+    for (size_t i = 0; i < json_array_size(classes); i++) {
+        const json_t *sum = json_array_get(classes, i);
+
+        if (has_text(sum, "class", name)) {
+            class.n_losable[DOMAIN_NODE] = (int)number(sum, "nodes_may_fail");
+            class.n_losable[DOMAIN_HOST] = (int)number(sum, "hosts_may_fail");
+            class.is_spilling = json_is_true(json_object_get(sum, "spilling"));
+        }
+    }
+    return class;
+}
+
 static void parse(const json_t *json, struct claim *claim)
 {
     const json_t *repair = json_object_get(json, "repair");
@@ -101,6 +120,9 @@ static void parse(const json_t *json, struct claim *claim)
     claim->n_losable[DOMAIN_ZONE] = (int)number(json, "losable_zones");
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         parse_node(nodes, json_array_get(nodes, i), claim);
+    }
+    for (unsigned i = 0; i < N_CLASSES; i++) {
+        claim->classes[i] = parse_class(json, class_names[i]);
     }
     claim->n_shards = (unsigned)json_array_size(shards);
     assert(claim->n_shards <= SHARDS_MAX);
@@ -135,6 +157,23 @@ bool claim_fetch(struct claim *ret_claim)
         latest = *ret_claim;
     }
     return ret_claim->n_shards > 0;
+}
+
+unsigned claim_fetch_class(enum sim_class class)
+{
+    json_t *json = gabion_json(gabion_run(STATUS_NS, "node list --json"));
+    const json_t *nodes = json_object_get(json, "nodes");
+    unsigned members = 0;
+
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        const json_t *node = json_array_get(nodes, i);
+
+        if (has_text(node, "class", class_names[class])) {
+            members |= 1u << node_index(node, "id");
+        }
+    }
+    json_decref(json);
+    return members;
 }
 
 const struct claim *claim_latest(void)

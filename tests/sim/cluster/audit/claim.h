@@ -24,6 +24,19 @@ struct claimed_shard {
     unsigned newest; /* the index of that node */
 };
 
+enum sim_class {
+    CLASS_HDD,
+    CLASS_SSD,
+    N_CLASSES,
+};
+
+extern const char *const class_names[N_CLASSES];
+
+struct claimed_class {
+    int n_losable[N_DOMAINS]; /* while all other classes stay up */
+    bool is_spilling;
+};
+
 struct claim {
     int64_t begin_ns;
     bool is_healthy;
@@ -35,6 +48,7 @@ struct claim {
     int64_t n_narrow; /* objects */
     int n_losable[N_DOMAINS];
     unsigned domains[N_DOMAINS][NODES_MAX]; /* each node's, as a set */
+    struct claimed_class classes[N_CLASSES];
     unsigned n_shards;
     struct claimed_shard shards[SHARDS_MAX];
 };
@@ -46,6 +60,9 @@ static inline unsigned node_bit(const struct sim_node *node)
 
 /* Run the command. Returns false if it has not reached the cluster. */
 bool claim_fetch(struct claim *ret_claim);
+
+/* The set of nodes that `gabion node list` shows in a class. */
+unsigned claim_fetch_class(enum sim_class class);
 
 /* The last one that was fetched. */
 const struct claim *claim_latest(void);

@@ -5,8 +5,11 @@ sim_sources += files(
   'copies.c',
   'database.c',
   'narrow.c',
+  'readout.c',
   'recovery.c',
   'steady.c',
   'tolerance.c',
+  'trial.c',
   'verdict.c',
+  'victims.c',
 )

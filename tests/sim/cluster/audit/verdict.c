@@ -12,6 +12,7 @@
 #include "tests/sim/cluster/admin/history.h"
 #include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/audit/database.h"
+#include "tests/sim/cluster/audit/trial.h"
 #include "tests/sim/cluster/run/lane.h"
 
 /* How far the files of a replica can be behind it. */
@@ -82,10 +83,7 @@ static void check_shard(const struct claim *claim,
 
 /* ------------------------------------------------------------------- blocks */
 
-/* "A block that is lost between its write and the commit of its object is found
- * by a second search [...] or else by the daily search" (design/integrity.md).
- */
-static unsigned find_excused(const struct counted *object)
+unsigned verdict_find_excused(const struct counted *object)
 {
     unsigned nodes = 0;
 
@@ -176,7 +174,8 @@ static void check_objects(const struct claim *claim,
         after = after != NULL ? after : sim_census_take();
         later = sim_census_find(after, object->name);
         if (later != NULL && later->state == COUNTED_LIVE) {
-            problem = refute_object(claim, object, later, find_excused(object));
+            problem = refute_object(claim, object, later,
+                                    verdict_find_excused(object));
         }
         if (problem != NULL && is_still_live(object)) {
             sim_fail("status is false", "%s", problem);
@@ -286,4 +285,5 @@ void audit_start(int64_t end_ns)
     sim_census_free(verdict_check(&claim));
     (void)thread_start(NULL, "audit", watch, lane_new("audit", gap_ns, end_ns));
     sim_census_watch_puts();
+    trials_start(end_ns);
 }

@@ -7,6 +7,12 @@
  * just before it, which the caller frees. */
 struct sim_census *verdict_check(struct claim *ret_claim);
 
+/* The nodes on which status may count a block of the object that is not there.
+ * "A block that is lost between its write and the commit of its object is found
+ * by a second search [...] or else by the daily search" (design/integrity.md).
+ */
+unsigned verdict_find_excused(const struct counted *object);
+
 /* A condition returns NULL if it holds, or else a new string that says why not.
  */
 typedef char *verdict_condition(const struct claim *claim,

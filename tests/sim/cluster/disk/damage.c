@@ -192,6 +192,15 @@ void damage_undo(struct damage *damage)
     damage->gone_ns = now_ns();
 }
 
+void disk_undo_unread_damage(struct disk *disk)
+{
+    for (struct damage *d = disk->damages; d != NULL; d = d->next) {
+        if (d->read_ns == NEVER) {
+            damage_undo(d);
+        }
+    }
+}
+
 static struct damage *candidates(const struct vnode *file)
 {
     return file->n_damages > 0 ? file->volume->disk->damages : NULL;

@@ -161,6 +161,22 @@ void disk_end_fault(struct disk *disk, enum disk_fault fault)
     thread_wake_all(&disk->hung);
 }
 
+void disk_end_all_faults(struct disk *disk)
+{
+    for (enum disk_fault fault = 0; fault < N_DISK_FAULTS; fault++) {
+        while (disk->n_faults[fault] > 0) {
+            disk_end_fault(disk, fault);
+        }
+    }
+}
+
+void disk_leave(struct disk *disk, uint64_t size)
+{
+    uint64_t unused = disk->capacity - MIN(disk->capacity, disk_used(disk));
+
+    disk->taken = unused - MIN(unused, size);
+}
+
 void disk_replace(struct disk *disk)
 {
     struct vnode *above = disk->volume->root->parent;

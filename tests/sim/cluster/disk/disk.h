@@ -39,6 +39,10 @@ void disk_begin_fault(struct disk *disk,
                       enum disk_fault fault,
                       struct rng *rng);
 void disk_end_fault(struct disk *disk, enum disk_fault fault);
+void disk_end_all_faults(struct disk *disk);
+
+/* Another program takes or frees space, until at most `size` bytes are left. */
+void disk_leave(struct disk *disk, uint64_t size);
 
 /* Mount an empty drive instead. Open files of the old one fail with EIO. */
 void disk_replace(struct disk *disk);
@@ -110,6 +114,7 @@ void files_expect_lost_log(struct machine *machine);
 
 /* Restore the data, unless the damage is gone. */
 void damage_undo(struct damage *damage);
+void disk_undo_unread_damage(struct disk *disk);
 
 /* ----------------------------------------------- the simulation's own access
  * It works during any fault, also without power, and is durable at once. */

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "common/token_bucket.h"
 #include "storaged/block/direct_buf.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/row_cache.h"
@@ -56,6 +57,7 @@ enum limit_id {
     GARBAGE_OBJECTS,
     SCANNED_OBJECTS,
     REPAIRED_OBJECTS,
+    REPAIR_WEIGHT,
     N_LIMITS,
 };
 
@@ -81,6 +83,7 @@ static const struct limit limits[N_LIMITS] = {
     [GARBAGE_OBJECTS] = { "garbage_objects", 30, 4, 32 },
     [SCANNED_OBJECTS] = { "scanned_objects", 30, 4, 32 },
     [REPAIRED_OBJECTS] = { "repaired_objects", 30, 8, 32 },
+    [REPAIR_WEIGHT] = { "repair_weight", 80, 32, 512 },
 };
 
 /* The seed's value, or else `usual`. */
@@ -387,4 +390,19 @@ int __wrap_heal_inbox_assess(struct heal_inbox *inbox,
     rc = __real_heal_inbox_assess(inbox, shard, work, urgent);
     is_assessing = false;
     return rc;
+}
+
+WRAP(token_bucket_take);
+
+/* Even the lowest `repair_limit` would move all data of a run within a second.
+ * Only repair takes bytes without an op. */
+void __wrap_token_bucket_take(struct token_bucket *token_bucket,
+                              const struct token_count *rates,
+                              const struct token_count *cost,
+                              int64_t now_ns)
+{
+    struct token_count weighted = *cost;
+
+    weighted.bytes *= cost->ops == 0 ? chosen(REPAIR_WEIGHT, 1) : 1;
+    __real_token_bucket_take(token_bucket, rates, &weighted, now_ns);
 }

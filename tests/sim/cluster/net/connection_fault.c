@@ -94,6 +94,17 @@ void connection_remove_fault(struct connection *connection)
     }
 }
 
+void connections_end_all_faults(void)
+{
+    for (struct connection *connection = connections_first();
+         connection != NULL; connection = LIST_NEXT(connection, link)) {
+        if (connection->fault.state == FAULT_ACTIVE) {
+            connection_remove_fault(connection);
+        }
+        connection->fault.state = FAULT_NONE;
+    }
+}
+
 bool connection_await_close(struct connection *connection, int64_t until_ns)
 {
     while (!connection->ends[CLIENT].is_closed &&

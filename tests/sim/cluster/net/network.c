@@ -29,6 +29,12 @@ void network_remove_fault(struct link_fault *fault)
     LIST_REMOVE(fault, link);
 }
 
+void network_end_all_faults(void)
+{
+    LIST_INIT(&faults);
+    connections_end_all_faults();
+}
+
 int64_t network_transit_ns(const struct machine *from,
                            const struct machine *to,
                            size_t size)

@@ -25,6 +25,9 @@ struct link_fault {
 void network_add_fault(struct link_fault *fault);
 void network_remove_fault(struct link_fault *fault);
 
+/* For a branch: remove the faults of all links and connections. */
+void network_end_all_faults(void);
+
 /* Reset the connections of a process with a machine, or with all if that is
  * NULL. Messages on their way to it are lost. Returns the number of
  * connections. */
@@ -117,6 +120,8 @@ void network_note_express(int fd,
 
 /* ------------------------------------------------------------- only for net/
  */
+
+void connections_end_all_faults(void);
 
 /* How long a packet that is sent now takes, or NEVER. */
 int64_t network_transit_ns(const struct machine *from,

@@ -1,4 +1,5 @@
 sim_sources += files(
+  'branch.c',
   'fiber.c',
   'heap.c',
   'host_calls.c',

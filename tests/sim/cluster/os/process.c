@@ -236,6 +236,17 @@ void process_pause_at(struct process *process,
     *left = 0;
 }
 
+void processes_resume(void)
+{
+    struct process *process;
+
+    LIST_FOREACH (process, &living, link) {
+        memset(process->points_to_stop, 0, sizeof process->points_to_stop);
+        process->n_pauses = 0;
+        thread_wake_all(&process->paused);
+    }
+}
+
 void process_terminate(struct process *process)
 {
     process->signal = SIGTERM;
@@ -291,6 +302,20 @@ void process_kill(struct process *process)
     }
     if (process->is_alive) {
         end(process, PROCESS_KILLED);
+    }
+}
+
+void processes_kill_if(bool (*is_doomed)(const struct process *process))
+{
+    struct process *next = LIST_FIRST(&living);
+
+    while (next != NULL) {
+        struct process *process = next;
+
+        next = LIST_NEXT(process, link);
+        if (is_doomed(process)) {
+            process_kill(process);
+        }
     }
 }
 

@@ -105,6 +105,8 @@ void process_terminate(struct process *process);
 void process_pause(struct process *process);
 void process_resume(struct process *process);
 
+void processes_kill_if(bool (*is_doomed)(const struct process *process));
+
 /* Wait, and pause the process at the `n`th such point from now, or else at
  * `until_ns`. At a random time it would nearly always be idle. */
 void process_pause_at(struct process *process,
@@ -123,6 +125,9 @@ ssize_t process_write(int fd, const void *bytes, size_t size);
 
 _Noreturn void process_exit(int status);
 void processes_kill_on(const struct machine *machine);
+
+/* End all pauses, and cancel those of process_pause_at(). */
+void processes_resume(void);
 
 /* Around the current thread's turn: exchange what the C library keeps in
  * global variables. */

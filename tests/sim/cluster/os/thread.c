@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "tests/sim/cluster/os/fiber.h"
 #include "tests/sim/cluster/os/process.h"
@@ -199,6 +200,18 @@ void threads_end(const struct process *process)
     }
 }
 
+void threads_freeze(const char *const *spared)
+{
+    struct thread *thread;
+
+    LIST_FOREACH (thread, &all, in_all) {
+        thread->is_frozen = thread->process == NULL && thread != self;
+        for (size_t i = 0; spared[i] != NULL; i++) {
+            thread->is_frozen &= strcmp(thread->name, spared[i]) != 0;
+        }
+    }
+}
+
 void threads_report_stacks(void)
 {
     struct thread *caller = self;
@@ -261,6 +274,8 @@ void threads_run(void (*run)(void *context), void *context)
             LIST_REMOVE(thread, in_all);
             fiber_free(thread->fiber);
             free(thread);
+        } else if (thread->is_frozen) {
+            enqueue(thread, NULL);
         } else if (thread->process != NULL && thread->process->n_pauses > 0) {
             enqueue(thread, &thread->process->paused);
         } else {

@@ -37,6 +37,7 @@ struct thread {
     bool is_queued;
     bool has_timed_out;
     unsigned n_mutexes; /* that it holds */
+    bool is_frozen;
     uint64_t number;
     struct timer timeout;
     LIST_ENTRY(thread) in_queue;
@@ -74,6 +75,9 @@ void thread_point(enum point point);
 
 /* For process.c. If the caller is among them, its next wait does not return. */
 void threads_end(const struct process *process);
+
+/* For branch.c, which describes it. */
+void threads_freeze(const char *const *spared);
 
 void threads_report_stacks(void);
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "tests/sim/cluster/admin/scenario.h"
+#include "tests/sim/cluster/classes/classes.h"
 #include "tests/sim/cluster/os/image.h"
 #include "tests/sim/cluster/os/thread.h"
 #include "tests/sim/cluster/patterns/patterns.h"
@@ -79,6 +80,8 @@ static void run(void *context)
         scale_run();
     } else if (server_is_chosen()) {
         server_scenario_run();
+    } else if (classes_are_chosen()) {
+        classes_scenario_run();
     } else {
         scenario_run();
     }

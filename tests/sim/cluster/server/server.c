@@ -12,6 +12,8 @@
 #include <string.h>
 
 #include "tests/sim/cluster/admin/command.h"
+#include "tests/sim/cluster/admin/scenario.h"
+#include "tests/sim/cluster/os/branch.h"
 #include "tests/sim/cluster/run/lane.h"
 #include "tests/sim/cluster/server/crashes.h"
 #include "tests/sim/cluster/server/host.h"
@@ -24,6 +26,7 @@
 #define HEALTH_NS   (120 * SECOND)
 #define CHANGE_NS   (180 * SECOND)
 #define CATCH_UP_NS (5 * SECOND)
+#define TRIAL_NS    (4 * SECOND)
 #define RUN_NS      (1800 * SECOND)
 
 /* What status says about the loss of one disk. */
@@ -32,6 +35,8 @@ enum margin {
     MARGIN_MIRROR, /* no data is lost, but the other disk waits for a command */
     MARGIN_ONE,    /* the server continues */
 };
+
+static struct wait_queue change_ended;
 
 /* ------------------------------------------------------------------- status */
 
@@ -64,6 +69,99 @@ static enum margin await_status(bool needs_health)
     }
 }
 
+/* The id by which status names the drive's node, or 0 unless that is up. */
+static unsigned find_node(const struct drive *drive)
+{
+    json_t *status = gabion_json(host_gabion("status --json"));
+    const json_t *nodes = json_object_get(status, "nodes");
+    json_int_t id = 0;
+
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        const json_t *node = json_array_get(nodes, i);
+        const char *path = json_string_value(json_object_get(node, "disk"));
+
+        if (path != NULL && strcmp(path, drive->path) == 0 &&
+            json_is_true(json_object_get(node, "up"))) {
+            id = json_integer_value(json_object_get(node, "id"));
+        }
+    }
+    json_decref(status);
+    return (unsigned)id;
+}
+
+/* ------------------------------------------------------------------- trials */
+
+static bool is_command(const struct process *process)
+{
+    return strcmp(process->name, "gabion") == 0;
+}
+
+static void detach_in_trial(const struct drive *drive)
+{
+    int64_t end_ns = now_ns() + CHANGE_NS;
+    const struct process *command;
+
+    while ((command = host_gabion("disk detach %s", drive->path))->status !=
+           0) {
+        if (now_ns() > end_ns) {
+            sim_fail("promise is broken", "either disk may fail, but: %s",
+                     command->last_error);
+        }
+        thread_sleep(RETRY_NS);
+    }
+}
+
+/* A disk dies as soon as status allows it, even in the middle of a change. */
+static const char *run_trial(void *rng)
+{
+    const struct drive *drive =
+        sim_host.drives[rng_below(rng, sim_host.n_drives)];
+    int64_t end_ns = now_ns() + TRIAL_NS;
+
+    while (sim_host.machine->is_on && now_ns() < end_ns) {
+        enum margin margin = find_node(drive) != 0
+                                 ? read_margin(host_gabion("status"))
+                                 : MARGIN_NONE;
+
+        if (margin != MARGIN_NONE) {
+            processes_kill_if(is_command);
+            host_pull(drive, rng);
+            if (margin == MARGIN_MIRROR) {
+                detach_in_trial(drive);
+            }
+            notes_check("in a trial");
+            return "status";
+        }
+        thread_sleep(RETRY_NS / 4);
+    }
+    return "no_promise";
+}
+
+/* Hold a trial in a branch, at the latest when the command has succeeded. */
+static void await_trial(void *context)
+{
+    static const char *const spared[] = { "systemd", "child", "writer",
+                                          "mount1", NULL };
+    struct rng *rng = context;
+
+    (void)thread_wait(&change_ended,
+                      now_ns() + rng_scale(rng, 20 * MILLISECOND, TRIAL_NS));
+    branch_run("server.trial", spared, run_trial, rng);
+    free(rng);
+}
+
+static void plan_trial(struct rng *rng)
+{
+    struct rng own = { rng_next(rng) };
+
+    if (rng_below(&own, 4) < (uint64_t)choose("audit.trials", 0, 3)) {
+        struct rng *kept = sim_alloc(sizeof *kept);
+
+        *kept = own;
+        (void)thread_start(NULL, "trial", await_trial, kept);
+    }
+}
+
 /* ----------------------------------------------------------------- commands */
 
 /* Repeat the command `line`, which this frees, under crashes. If its error has
@@ -74,6 +172,7 @@ static void change(char *line, const char *done, struct rng *rng)
 
     notes_hurry();
     crashes_arm(rng);
+    plan_trial(rng);
     for (bool is_first = true;; is_first = false) {
         const struct process *command = host_gabion("%s", line);
 
@@ -88,6 +187,8 @@ static void change(char *line, const char *done, struct rng *rng)
         }
         thread_sleep(RETRY_NS);
     }
+    thread_wake_all(&change_ended);
+    thread_sleep(MILLISECOND); /* the trial precedes the next step */
     crashes_await();
     free(line);
 }
@@ -281,28 +382,6 @@ static bool add_disk(enum margin margin, struct rng *rng)
     return true;
 }
 
-/* The id by which status names the drive's node. */
-static unsigned find_node(const struct drive *drive)
-{
-    json_t *status = gabion_json(host_gabion("status --json"));
-    const json_t *nodes = json_object_get(status, "nodes");
-    json_int_t id = 0;
-
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        const json_t *node = json_array_get(nodes, i);
-        const char *path = json_string_value(json_object_get(node, "disk"));
-
-        if (path != NULL && strcmp(path, drive->path) == 0) {
-            id = json_integer_value(json_object_get(node, "id"));
-        }
-    }
-    json_decref(status);
-    if (id == 0) {
-        sim_fail("status lacks a disk", "%s", drive->path);
-    }
-    return (unsigned)id;
-}
-
 /* The metadata of a cluster that has had three nodes needs three. */
 static bool remove_disk(enum margin margin, struct rng *rng)
 {
@@ -317,6 +396,9 @@ static bool remove_disk(enum margin margin, struct rng *rng)
     report_count("server.remove");
     (void)await_status(true);
     node = find_node(drive);
+    if (node == 0) {
+        sim_fail("status lacks a disk", "%s", drive->path);
+    }
     change(sim_format("node drain %u", node), NULL, rng);
     change(sim_format("node remove %u", node), "no node", rng);
     *place = sim_host.drives[--sim_host.n_drives];
@@ -385,11 +467,7 @@ static void fail_run(void *context)
 
 bool server_is_chosen(void)
 {
-    bool is_ordinary =
-        choices_are_overridden("shape.") || choices_are_overridden("fault.") ||
-        choices_are_overridden("op.") || choices_are_overridden("admin.");
-
-    return choose_flag("run.server", is_ordinary ? 0 : PERCENT);
+    return choose_flag("run.server", scenario_is_requested() ? 0 : PERCENT);
 }
 
 void server_scenario_run(void)

@@ -1,0 +1,1 @@
+sim_sources += files('classes.c', 'room.c', 'user.c')
