@@ -85,14 +85,15 @@ START_TEST(a_reader_logs_no_error_before_the_migration_is_committed)
 {
     int old_stderr = dup(STDERR_FILENO);
     FILE *log = tmpfile();
-    Gabion__ShardStatsReply stats;
+    Gabion__ShardStatsReply *stats;
 
-    gabion__shard_stats_reply__init(&stats);
     ck_assert_ptr_nonnull(log);
     ck_assert_int_eq(meta_db_begin(f.db), 0);
     ck_assert_int_eq(meta_migrate(f.db, FEATURE_LEVEL_MAX), 0);
     ck_assert_int_ge(dup2(fileno(log), STDERR_FILENO), 0);
-    catalog_add_stats(f.reader, &stats);
+    ck_assert_int_eq(meta_read_stats(f.reader, &stats), 0);
+    catalog_add_stats(f.reader, stats);
+    gabion__shard_stats_reply__free_unpacked(stats, NULL);
     ck_assert_int_ge(dup2(old_stderr, STDERR_FILENO), 0);
     ck_assert_int_eq(lseek(fileno(log), 0, SEEK_END), 0);
     meta_db_rollback(f.db);
