@@ -155,8 +155,10 @@ int sim_host_control_call(const char *dir,
                           struct errmsg *msg)
 {
     struct process *listener = family_control()->listener;
-    struct control_call *call = malloc(sizeof *call);
+    /* It outlives this process, because the server may still point to it. */
+    static struct control_call *volatile call;
 
+    call = malloc(sizeof *call);
     (void)dir;
     assert(call != NULL);
     *call = (struct control_call){ .caller = process_self(),
