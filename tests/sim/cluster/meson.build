@@ -18,6 +18,7 @@ subdir('server')
 subdir('classes')
 subdir('audit')
 subdir('durable')
+subdir('conduct')
 subdir('undone')
 
 image_parts = [static_library('image_own', image_sources, dependencies: [storaged, fusefs])]

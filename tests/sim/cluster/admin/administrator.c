@@ -4,6 +4,7 @@
 
 #include "tests/sim/cluster/admin/backups.h"
 #include "tests/sim/cluster/admin/history.h"
+#include "tests/sim/cluster/conduct/calm.h"
 #include "tests/sim/cluster/workload/work.h"
 
 #define PATIENCE_NS (20 * SECOND)
@@ -22,7 +23,9 @@ bool administrator_attend(struct process *command, struct rng *rng)
         }
         limit_ns = 0;
     }
-    return gabion_wait(command, limit_ns) == 0;
+    (void)gabion_wait(command, limit_ns);
+    calm_check_inspection(command);
+    return command->status == 0;
 }
 
 bool administrator_change(struct process *command, struct rng *rng)

@@ -8,6 +8,9 @@
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/audit/audit.h"
+#include "tests/sim/cluster/conduct/calm.h"
+#include "tests/sim/cluster/conduct/remains.h"
+#include "tests/sim/cluster/conduct/rest.h"
 #include "tests/sim/cluster/features/features.h"
 #include "tests/sim/cluster/feed/listeners.h"
 #include "tests/sim/cluster/workload/work.h"
@@ -54,6 +57,7 @@ static void work_under_faults(void)
     int64_t end_ns = now_ns() + length_ns;
 
     begin_phase("work", length_ns);
+    calm_begin();
     actions_init(end_ns);
     audit_start(end_ns);
     distance_begin();
@@ -143,7 +147,16 @@ void scenario_run(void)
     prepare();
     work_under_faults();
     recover();
+    remains_await_jobs();
+    if (run_is_calm()) {
+        rest_await();
+    }
     verify_and_remove();
+    remains_await_none();
+    if (choose_flag("audit.rest", 30)) {
+        rest_await();
+    }
+    calm_end();
     begin_phase("shutdown", 0);
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         service_stop(&sim_cluster.nodes[i]);

@@ -125,6 +125,7 @@ void episode_write(struct episode *episode,
                    size_t size,
                    uint64_t offset);
 
+extern const struct feature feature_locks;
 extern const struct feature feature_diff, feature_restore, feature_rollback,
     feature_backup, feature_convert, feature_usage, feature_quota,
     feature_trash, feature_expiry, feature_schedule, feature_objects,

@@ -13,13 +13,14 @@
 #define RETRY_NS  (5 * SECOND)
 
 static const struct feature *const features[] = {
-    &feature_diff,      &feature_restore, &feature_rollback,
-    &feature_backup,    &feature_convert, &feature_usage,
-    &feature_quota,     &feature_trash,   &feature_expiry,
-    &feature_schedule,  &feature_objects, &feature_counter,
-    &feature_retention, &feature_policy,  &feature_access,
-    &feature_directory, &feature_stream,  &feature_prefixes,
-    &feature_stat,      &feature_replace, &feature_calls,
+    &feature_locks,    &feature_diff,      &feature_restore,
+    &feature_rollback, &feature_backup,    &feature_convert,
+    &feature_usage,    &feature_quota,     &feature_trash,
+    &feature_expiry,   &feature_schedule,  &feature_objects,
+    &feature_counter,  &feature_retention, &feature_policy,
+    &feature_access,   &feature_directory, &feature_stream,
+    &feature_prefixes, &feature_stat,      &feature_replace,
+    &feature_calls,
 };
 
 #define N_FEATURES (sizeof features / sizeof(void *))

@@ -7,6 +7,7 @@ sim_sources += files(
   'inheritance.c',
   'keeping.c',
   'large.c',
+  'locking.c',
   'manifest.c',
   'objects.c',
   'quotas.c',

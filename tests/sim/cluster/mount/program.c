@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/cluster/conduct/calm.h"
 #include "tests/sim/cluster/mount/hooks.h"
 #include "tests/sim/cluster/mount/life.h"
 
@@ -139,6 +140,7 @@ void mount_report_call(const struct mount *mount,
     report_count("call.%.*s.%s", (int)strcspn(text, " "), text, outcome);
     trace(TRACE_STEPS, "%s: %s = %" PRId64 " %s (from %.6f)", mount->name, text,
           result, outcome, (double)began_ns / SECOND);
+    calm_check_call(began_ns, text);
 }
 
 int syscall_end(struct program *program, const char *format, ...)

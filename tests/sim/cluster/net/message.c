@@ -3,6 +3,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "tests/sim/cluster/conduct/complaints.h"
+#include "tests/sim/cluster/conduct/rest.h"
 #include "tests/sim/cluster/net/tcp.h"
 #include "tests/sim/cluster/run/report.h"
 
@@ -24,6 +26,11 @@ void message_note(const struct message *message)
     if (observer != NULL && message->from->side == CLIENT &&
         message->has_bytes) {
         observer(message->from->process->machine, message->method, bytes, size);
+    }
+    if (message->from->side == SERVER) {
+        complaints_check_reply(message);
+    } else {
+        rest_note_request(message->method);
     }
     report_hash_bytes(bytes, size);
 }

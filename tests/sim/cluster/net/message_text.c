@@ -10,7 +10,8 @@
 #include "tests/sim/cluster/run/report.h"
 
 #define TEXT_MAX      2000
-#define ID_SIZE       16u /* of an object */
+#define ID_SIZE       16u   /* of an object */
+#define FIRST_INTEGER 0x08u /* the key of field 1, if that is a varint */
 #define NAME_SIZE_MAX 64u
 
 static void print_message(FILE *file, const ProtobufCMessage *message);
@@ -30,6 +31,20 @@ static const struct rpc_method *find_method(const struct message *sent)
         }
     }
     return process_symbol(sent->from->process, name);
+}
+
+int message_error(const struct message *sent)
+{
+    const uint8_t *bytes = GRPC_SLICE_START_PTR(sent->bytes);
+    const struct rpc_method *method =
+        GRPC_SLICE_LENGTH(sent->bytes) >= 2 && bytes[0] == FIRST_INTEGER
+            ? find_method(sent)
+            : NULL;
+
+    return method != NULL && method->reply_type != NULL &&
+                   strcmp(method->reply_type->fields[0].name, "error") == 0
+               ? bytes[1]
+               : 0;
 }
 
 static size_t size_of(ProtobufCType type)

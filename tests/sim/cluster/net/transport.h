@@ -229,4 +229,7 @@ struct message {
 /* Add it to the trace and the hash, and show a request to the observer. */
 void message_note(const struct message *message);
 
+/* The errno with which a reply begins, or 0. */
+int message_error(const struct message *sent);
+
 void message_trace(const struct message *sent);

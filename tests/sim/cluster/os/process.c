@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tests/sim/cluster/conduct/complaints.h"
 #include "tests/sim/cluster/disk/hooks.h"
 #include "tests/sim/cluster/durable/hooks.h"
 #include "tests/sim/cluster/net/network.h"
@@ -65,6 +66,7 @@ static ssize_t write_error(void *context, const char *text, size_t size)
     (void)snprintf(process->last_error, sizeof process->last_error, "%.*s",
                    (int)size - (size > 0 && text[size - 1] == '\n'), text);
     trace(TRACE_LOGS, "%s", process->last_error);
+    complaints_check_log(process->last_error);
     if (process->relay != NULL && process->is_alive) {
         process->relay(process, text, size);
     }

@@ -40,6 +40,7 @@ struct process {
     struct wait_queue changed;   /* woken when it is ready, pauses or ends */
     struct process_files *files; /* owned by disk/; NULL at first */
     struct traffic *traffic;     /* owned; net/ counts it */
+    uint64_t n_points[N_POINTS]; /* that its threads have passed */
     mode_t umask;                /* in addition to 022 */
 
     /* It gets a copy of standard error, and must not wait; may be NULL. */

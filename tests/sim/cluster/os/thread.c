@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/cluster/conduct/rest.h"
 #include "tests/sim/cluster/os/fiber.h"
 #include "tests/sim/cluster/os/process.h"
 #include "tests/sim/cluster/run/report.h"
@@ -135,6 +136,8 @@ void thread_point(enum point point)
     if (process == NULL) {
         return;
     }
+    process->n_points[point]++;
+    rest_note_point(point);
     if (process->points_to_stop[point] > 1 &&
         --process->points_to_stop[point] == 1) {
         process_pause(process);

@@ -34,6 +34,7 @@ struct pattern {
     struct cost max[N_SITUATIONS]; /* one without bounds is left out */
 };
 
+extern const struct pattern cache_patterns[];
 extern const struct pattern copy_out_patterns[];
 extern const struct pattern file_patterns[];
 extern const struct pattern large_directory_patterns[];

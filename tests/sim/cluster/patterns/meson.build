@@ -1,4 +1,5 @@
 sim_sources += files(
+  'caches.c',
   'copies_out.c',
   'files.c',
   'job.c',

@@ -3,6 +3,7 @@
 #include "tests/sim/cluster/patterns/patterns.h"
 
 #include <fnmatch.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,8 +15,8 @@
 #define MOUNT_NS (60 * SECOND)
 
 static const struct pattern *const tables[] = {
-    file_patterns, large_directory_patterns, lock_patterns,
-    tree_patterns, copy_out_patterns,        NULL,
+    file_patterns,     large_directory_patterns, lock_patterns, tree_patterns,
+    copy_out_patterns, cache_patterns,           NULL,
 };
 
 static const char *const situations[N_SITUATIONS] = {
@@ -183,6 +184,36 @@ static void check(const struct pattern *pattern,
     }
 }
 
+/* What all patterns together, with their preparation, have cost the nodes. */
+static void check_nodes(struct tally *tally)
+{
+    struct {
+        const char *name;
+        uint64_t max;
+        uint64_t n;
+    } costs[] = {
+        [POINT_LOCK] = { "locks and unlocks", 8400000, 0 },
+        [POINT_SEND] = { "sends, counted twice", 36000, 0 },
+        [POINT_WRITE] = { "writes", 34500, 0 },
+        [POINT_SYNC] = { "syncs, counted twice", 16700, 0 },
+        [N_POINTS] = { "KiB of traffic", 580000, 0 },
+    };
+
+    for (size_t i = 0; i < sizeof costs / sizeof *costs; i++) {
+        for (unsigned j = 0; j < sim_cluster.n_nodes; j++) {
+            const struct process *node = sim_cluster.nodes[j].process;
+
+            costs[i].n +=
+                i < N_POINTS ? node->n_points[i] : node->traffic->n_bytes >> 10;
+        }
+        (void)printf("nodes: %-22s %9" PRIu64 " of %9" PRIu64 "%s\n",
+                     costs[i].name, costs[i].n, costs[i].max,
+                     costs[i].n > costs[i].max ? "  TOO MANY" : "");
+        tally->n_measured++;
+        tally->n_exceeded += costs[i].n > costs[i].max;
+    }
+}
+
 void patterns_run(const char *wanted)
 {
     struct tally tally = { 0, 0 };
@@ -201,6 +232,7 @@ void patterns_run(const char *wanted)
     if (tally.n_measured == 0) {
         sim_fail("no such pattern", "%s", wanted);
     }
+    check_nodes(&tally);
     if (tally.n_exceeded > 0) {
         sim_fail("pattern costs too much", "%u of %u", tally.n_exceeded,
                  tally.n_measured);

@@ -7,6 +7,7 @@
 
 #include "tests/sim/cluster/admin/scenario.h"
 #include "tests/sim/cluster/classes/classes.h"
+#include "tests/sim/cluster/conduct/calm.h"
 #include "tests/sim/cluster/os/image.h"
 #include "tests/sim/cluster/os/thread.h"
 #include "tests/sim/cluster/patterns/patterns.h"
@@ -137,5 +138,6 @@ int main(int argc, char **argv)
     seed_init(parse_number(argv[optind]));
     report_init(topics);
     image_init(image, is_debugged);
+    calm_choose();
     threads_run(run, patterns);
 }

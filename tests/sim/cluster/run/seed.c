@@ -16,6 +16,7 @@ struct choice {
 };
 
 static uint64_t run_seed;
+static struct choice *presets;
 static struct choice *overrides;
 static struct choice *made;
 
@@ -82,6 +83,11 @@ void choice_override(const char *pattern, int64_t value)
     add(&overrides, pattern, value);
 }
 
+void choice_preset(const char *pattern, int64_t value)
+{
+    add(&presets, pattern, value);
+}
+
 bool choices_are_overridden(const char *prefix)
 {
     const struct choice *c = overrides;
@@ -92,6 +98,16 @@ bool choices_are_overridden(const char *prefix)
     return c != NULL;
 }
 
+static int64_t look_up(const struct choice *list,
+                       const char *name,
+                       int64_t otherwise)
+{
+    while (list != NULL && fnmatch(list->name, name, 0) != 0) {
+        list = list->next;
+    }
+    return list != NULL ? list->value : otherwise;
+}
+
 static int64_t settle(const char *name, int64_t value)
 {
     for (const struct choice *c = made; c != NULL; c = c->next) {
@@ -99,12 +115,7 @@ static int64_t settle(const char *name, int64_t value)
             return c->value;
         }
     }
-    for (const struct choice *c = overrides; c != NULL; c = c->next) {
-        if (fnmatch(c->name, name, 0) == 0) {
-            value = c->value;
-            break;
-        }
-    }
+    value = look_up(overrides, name, look_up(presets, name, value));
     add(&made, name, value);
     trace(TRACE_STEPS, "choice %s=%" PRId64, name, value);
     return value;

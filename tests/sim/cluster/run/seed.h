@@ -45,6 +45,9 @@ bool choose_flag(const char *name, unsigned percent);
 /* `pattern` is as for fnmatch(3). The last matching one counts. */
 void choice_override(const char *pattern, int64_t value);
 
+/* The same for a scenario. An override takes precedence. */
+void choice_preset(const char *pattern, int64_t value);
+
 /* Whether the pattern of any override begins with `prefix`. */
 bool choices_are_overridden(const char *prefix);
 
