@@ -224,6 +224,8 @@ static int read_part(struct fs_reader *reader,
         rc = fetch_page(reader, offset);
     }
     for (unsigned i = 0; rc == 0 && i < ATTEMPTS_MAX; i++) {
+        /* Search all nodes at least once, even if the data keeps moving. */
+        cursor->is_current |= i + 1 == ATTEMPTS_MAX;
         *size = MIN(*size, cursor->layout.end - offset);
         rc = layout_read(reader->client->files, cursor, offset, *size, data);
         if (rc != -EIO) {

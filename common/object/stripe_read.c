@@ -396,6 +396,14 @@ static void fetch_for_rebuild(struct stripe_read *read, int64_t now_ms)
     }
 }
 
+/* No node that has replied has a block. The others could still have k, if m is
+ * as large, but the caller can find out sooner whether the object exists. */
+static bool seems_deleted(const struct stripe_read *read)
+{
+    return read->context->object->may_be_deleted && read->absent != 0 &&
+           (read->have | read->delivered) == 0;
+}
+
 /* Whether fewer than k blocks can still be found. */
 static bool is_hopeless(const struct stripe_read *read)
 {
@@ -409,7 +417,7 @@ static bool is_hopeless(const struct stripe_read *read)
  * blocks are lost, otherwise schedule a retry. */
 static void pause_or_fail(struct stripe_read *read, int64_t now_ms)
 {
-    if (is_hopeless(read)) {
+    if (is_hopeless(read) || seems_deleted(read)) {
         end_fetching(read, -EIO);
     } else if (read->retry_ms == NEVER_MS) {
         read->retry_ms = now_ms + read->pause_ms;

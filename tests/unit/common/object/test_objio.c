@@ -568,6 +568,27 @@ START_TEST(what_may_be_gone_is_not_waited_for)
 }
 END_TEST
 
+/* The nodes that are away could rebuild it, but all others deny having it. */
+START_TEST(a_deleted_object_is_not_awaited_on_its_own_nodes)
+{
+    const struct objio_policy ec22 = { .k = 2,
+                                       .m = 2,
+                                       .unit = UNIT,
+                                       .min_write = 3 };
+    struct cluster *c = new_cluster(4, &ec22);
+
+    write_object(c, UNIT);
+    for (uint32_t i = 0; i < 2; i++) {
+        block_fake_lose(c->fake, c->nodes[i]);
+        block_fake_set_mode(c->fake, c->nodes[2 + i], FAKE_DOWN);
+    }
+    c->info.may_be_deleted = _i;
+    set_timeout(c, SHORT_MS);
+    ck_assert_int_eq(read_range(c, 0, 4096), _i ? -EIO : -EHOSTUNREACH);
+    free_cluster(c);
+}
+END_TEST
+
 START_TEST(reads_with_too_many_nodes_away_end_in_time)
 {
     struct cluster *c = new_cluster_with(6, &ec42, LONG_MS, 50);
@@ -711,6 +732,8 @@ int main(void)
     tcase_add_test(reads,
                    a_hung_node_does_not_keep_a_read_from_trying_others_again);
     tcase_add_loop_test(reads, what_may_be_gone_is_not_waited_for, 0, 2);
+    tcase_add_loop_test(reads, a_deleted_object_is_not_awaited_on_its_own_nodes,
+                        0, 2);
     tcase_add_loop_test(reads, reads_with_too_many_nodes_away_end_in_time, 0,
                         2);
     tcase_add_loop_test(reads, a_hung_or_slow_node_is_hedged, 0, 2);
