@@ -115,12 +115,14 @@ static int check_complete(const char *data,
     return rc;
 }
 
+/* After a crash, the decision may be older than a loss of the replicas. */
 static int take_over(const char *data,
                      const struct recover *replicas,
                      struct errmsg *msg)
 {
-    (void)data;
-    return recover_run(replicas, msg);
+    int rc = check_complete(data, replicas, msg);
+
+    return rc != 0 ? rc : recover_run(replicas, msg);
 }
 
 static int retire_metadata(const char *data,

@@ -144,6 +144,8 @@ unplug c
 mv a/node-1/meta a/node-1/lost
 new_disk b
 refuses 'lacks a complete copy' a b --replace b --dashboard no
+touch a/taking-over # as if it had lost them between the decision and a crash
+refuses 'lacks a complete copy' a b --dashboard no
 unplug a
 unplug b
 
