@@ -34,8 +34,8 @@ struct local_server {
     size_t n_disks;
     struct local_disk disks[LOCAL_SERVER_DISKS_MAX];
 
-    /* Disks whose nodes have moved to added ones. The operands may still have
-     * only these paths. */
+    /* Disks whose nodes have moved to added ones, or have been removed. The
+     * operands may still have only these paths. */
     size_t n_replaced;
     struct local_disk replaced[LOCAL_SERVER_DISKS_MAX];
 };

@@ -214,18 +214,25 @@ static int claim_current(struct server_disks *disks, struct errmsg *msg)
                : put_link(disks, disks->record->dir, link, msg);
 }
 
-/* While a node is on an added disk, its former paths stay in the record. If the
- * operands had no other ones, a start would create a new cluster on them. */
-static void record_disk(struct server_disks *disks,
-                        const struct server_disk *disk,
-                        uint32_t node)
+/* If the operands had only paths that the record has forgotten, a start would
+ * create a new cluster on them. */
+static void remember_path(struct local_server *record, uint32_t node)
 {
-    struct local_server *record = disks->record;
     const struct local_disk *old = local_server_disk(record, node);
 
     if (old != NULL && record->n_replaced < LOCAL_SERVER_DISKS_MAX) {
         record->replaced[record->n_replaced++] = *old;
     }
+}
+
+/* While a node is on an added disk, its former paths stay in the record. */
+static void record_disk(struct server_disks *disks,
+                        const struct server_disk *disk,
+                        uint32_t node)
+{
+    struct local_server *record = disks->record;
+
+    remember_path(record, node);
     drop_from(record->replaced, &record->n_replaced, disk->is_added ? 0 : node,
               disk->path);
     drop_from(record->disks, &record->n_disks, node, disk->path);
@@ -277,6 +284,7 @@ void server_state_publish(struct server_disks *disks)
 
 void server_state_forget_node(struct server_disks *disks, uint32_t node)
 {
-    drop(disks->record, node, "");
+    remember_path(disks->record, node);
+    drop_from(disks->record->disks, &disks->record->n_disks, node, "");
     save(disks->record);
 }

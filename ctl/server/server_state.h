@@ -26,7 +26,7 @@ void server_state_expect(struct server_disks *disks,
  * `disks->files` and `disks->seeds`. Does nothing if no disk is ACTIVE. */
 void server_state_publish(struct server_disks *disks);
 
-/* Remove the disk of a node from the record. */
+/* Remove the disk of a node from the record. Its path counts as replaced. */
 void server_state_forget_node(struct server_disks *disks, uint32_t node);
 
 /* The path of a file in the directory, or NULL if there is no directory. */

@@ -81,6 +81,17 @@ START_TEST(a_path_is_free_once_the_new_disk_is_listed)
 }
 END_TEST
 
+START_TEST(a_removed_operand_leads_to_the_added_disks)
+{
+    open_record();
+    server_state_expect(&disks, get_disk(0, false), 2);
+    server_state_forget_node(&disks, 2);
+    restart();
+    (void)get_disk(0, false);
+    ck_assert(!server_create_is_due(&disks));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server_state");
@@ -90,6 +101,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, replace_twice, remove_all);
     tcase_add_test(tcase, replaced_operands_lead_to_the_added_disks);
     tcase_add_test(tcase, a_path_is_free_once_the_new_disk_is_listed);
+    tcase_add_test(tcase, a_removed_operand_leads_to_the_added_disks);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
