@@ -34,6 +34,10 @@ NOT_CODE = re.compile(r"""/\*.*?\*/|"(\\.|[^"\\])*"|'(\\.|[^'\\])*'|^\#(\\\n|[^\
 OBSERVERS = re.compile(r"\b(assert|_Static_assert|log_(debug|info|warn|error)\w*)\(")
 BEFORE_OPERAND = re.compile(r"(&&|\|\||[,;?:=]|\breturn)\Z")
 AFTER_OPERAND = re.compile(r"&&|\|\||[,;?:]|[=!]=")
+SYNC_CALL = re.compile(r"""\b(f(data)?sync | fd_sync_parent | group_sync_wait | make_durable |
+    (block_index|block_store|file_copy|meta_db|object_writer|segment_set|snapshot_nodes)_sync |
+    sync_(blocks|directory|file|index|writer) | (\w+(\(\w+\))?(->|\.))+(sync|xSync))\(""", re.X)
+SYNC_SETTING = re.compile(r"(?<=synchronous=)(FULL|NORMAL)|\bO_DSYNC\b")
 OTHER = {"<": "<=", "<=": "<", ">": ">=", ">=": ">", "==": "!=", "!=": "=="}
 
 
@@ -146,3 +150,21 @@ def draw(texts: Mapping[str, str], seed: int) -> list[Change]:
             rng = random.Random(f"{seed} {file} {lines[index]} {seen[lines[index]]}")
             drawn.append((rng.random(), Change(file, index + 1, *rng.choice(sites[index]))))
     return [change for _, change in sorted(drawn, key=lambda pair: pair[0])]
+
+
+def list_syncs(texts: Mapping[str, str]) -> list[Change]:
+    """The removal of each call that syncs, and of each setting that makes writes synchronous."""
+    changes = []
+    for file, text in texts.items():
+        code = code_of(text)
+        sites: list[tuple[list[Edit], list[Edit]]] = []
+        for match in SYNC_CALL.finditer(code):
+            start, end = match.start(), scan_right(code, match.end()) + 1
+            sites.append(([(start, end, "0")], [(start, start, "(PROBE(@, 1), "), (end, end, ")")]))
+        for match in SYNC_SETTING.finditer(text):
+            body = text.rfind("\n{\n", 0, match.start()) + 2
+            if text.find("\n}", body) > match.start() > body > 1:
+                sites.append(([(*match.span(), "0")], [(body, body, " PROBE(@, 1);")]))
+        changes += [Change(file, text.count("\n", 0, edits[0][0]) + 1, "dropped sync", edits, probe)
+                    for edits, probe in sorted(sites)]
+    return changes
