@@ -424,8 +424,9 @@ static int rewrite_busy(struct rewriter *rewriter,
 static int process_note(struct rewriter *rewriter,
                         const struct meta_rewrite_item *note)
 {
-    if (backoff_set_has(&rewriter->unreadable, note->ino, note->mark,
-                        clock_mono_ms())) {
+    /* A file that was removed while it was being read has no size any more. */
+    if (note->size > 0 && backoff_set_has(&rewriter->unreadable, note->ino,
+                                          note->mark, clock_mono_ms())) {
         return 0;
     }
     return (note->why & META_REWRITE_CODING) != 0 || is_quiet(rewriter, note)
