@@ -44,17 +44,43 @@ static const char *const backlogs[] = {
 /* The rows that should not exist, as a text for the caller to free, or NULL. */
 typedef char *row_search(sqlite3 *database);
 
+/* Describe the first row of the set, or return NULL. */
+static char *find_row(sqlite3 *database, const char *set)
+{
+    char *text = sim_format("SELECT * FROM %s", set);
+    sqlite3_stmt *rows = NULL;
+    bool is_found;
+
+    if (sqlite3_prepare_v2(database, text, -1, &rows, NULL) != SQLITE_OK) {
+        sim_fail("audit failed", "%s", sqlite3_errmsg(database));
+    }
+    is_found = sqlite3_step(rows) == SQLITE_ROW;
+    for (int i = 0; is_found && i < sqlite3_column_count(rows); i++) {
+        char *longer =
+            sim_format("%s; %s=%lld", text, sqlite3_column_name(rows, i),
+                       sqlite3_column_int64(rows, i));
+
+        free(text);
+        text = longer;
+    }
+    if (sqlite3_finalize(rows) != SQLITE_OK) {
+        sim_fail("audit failed", "%s", sqlite3_errmsg(database));
+    }
+    if (!is_found) {
+        free(text);
+        return NULL;
+    }
+    return text;
+}
+
 static char *find_any(sqlite3 *database, const char *const *sets, size_t n)
 {
-    for (size_t i = 0; i < n; i++) {
-        char *query = sim_format("SELECT count(*) FROM %s", sets[i]);
+    char *found = NULL;
 
-        if (database_number(database, query) != 0) {
-            return query;
-        }
-        free(query);
+    for (size_t i = 0; i < n && found == NULL; i++) {
+        found = find_row(database, sets[i]);
     }
-    return NULL;
+    return found;
 }
 
 static char *find_backlog(sqlite3 *database)
