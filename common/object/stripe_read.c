@@ -115,7 +115,8 @@ static void widen_search(struct read_context *context)
 }
 
 /* How many nodes may hold block `index`. The last group of places counts only
- * once the assigned node has replied that it does not have the block. */
+ * once the assigned node has replied that it does not have the block. A node
+ * that is down cannot say that, so a retry tries the whole list. */
 static uint32_t n_places(const struct stripe_read *read, uint32_t index)
 {
     struct read_context *context = read->context;
@@ -124,7 +125,7 @@ static uint32_t n_places(const struct stripe_read *read, uint32_t index)
         return 0;
     }
     if ((read->absent & 1u << index) == 0) {
-        return n_usual_places(read);
+        return read->is_retried ? context->n_listed : n_usual_places(read);
     }
     if (context->n_nodes == 0) {
         widen_search(context);
@@ -214,17 +215,30 @@ static void take_bytes(struct stripe_read *read, const struct block_op *op)
     }
 }
 
-/* Advance to the block's next place. A node of the last group rarely has
- * the block, so the read does not wait for it while it is down. A slow one does
- * reply. */
+/* A node of the last group rarely has the block, so the read does not wait for
+ * it while it is down. A slow one does reply, but may take longer than the
+ * assigned node needs to return. */
+static bool is_worth_trying(const struct stripe_read *read, uint32_t index)
+{
+    uint32_t node = place_node(read, index);
+
+    for (uint32_t i = 0; i < n_blocks(read); i++) {
+        if ((read->absent & 1u << index) == 0 && (read->slow & 1u << i) != 0 &&
+            read->ops[i].node == node) {
+            return false;
+        }
+    }
+    return is_place_up(read, index) || block_io_is_slow(io_of(read), node);
+}
+
+/* Advance to the block's next place. */
 static void skip_place(struct stripe_read *read, uint32_t index)
 {
     do {
         read->places[index]++;
     } while (read->places[index] >= n_usual_places(read) &&
              read->places[index] < n_places(read, index) &&
-             !is_place_up(read, index) &&
-             !block_io_is_slow(io_of(read), place_node(read, index)));
+             !is_worth_trying(read, index));
 }
 
 static void next_place(struct stripe_read *read, const struct block_op *op)
@@ -396,12 +410,12 @@ static void fetch_for_rebuild(struct stripe_read *read, int64_t now_ms)
     }
 }
 
-/* No node that has replied has a block. The others could still have k, if m is
- * as large, but the caller can find out sooner whether the object exists. */
+/* No node that can be reached has a block. The others could still have k, if m
+ * is as large, but the caller can find out sooner whether the object exists. */
 static bool seems_deleted(const struct stripe_read *read)
 {
     return read->context->object->may_be_deleted && read->absent != 0 &&
-           (read->have | read->delivered) == 0;
+           (read->have | read->delivered | read->running) == 0;
 }
 
 /* Whether fewer than k blocks can still be found. */
@@ -434,6 +448,7 @@ static void retry_unavailable(struct stripe_read *read)
     }
     read->transient &= ~read->unavailable;
     read->unavailable = 0;
+    read->is_retried = true;
     read->retry_ms = NEVER_MS;
 }
 
@@ -626,6 +641,7 @@ void stripe_read_begin(struct stripe_read *read,
     read->slow = read->unavailable = read->lost = read->transient =
         read->absent = 0;
     read->transient_rc = 0;
+    read->is_retried = false;
     read->begin_ms = now_ms - context->waited_ms;
     read->retry_ms = NEVER_MS;
     read->pause_ms = RETRY_MS_MIN;

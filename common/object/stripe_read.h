@@ -66,6 +66,7 @@ struct stripe_read {
     uint32_t transient;   /* some node failed transiently */
     uint32_t absent;      /* the assigned node does not have the block */
     int transient_rc;     /* the last transient error; 0: none yet */
+    bool is_retried;      /* the unavailable blocks have been tried again */
 
     int64_t begin_ms;
     int64_t slow_ms;  /* when running transfers become slow */

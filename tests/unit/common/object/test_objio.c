@@ -480,6 +480,32 @@ START_TEST(blocks_are_found_on_nodes_that_have_left_the_list)
 }
 END_TEST
 
+/* While there are too few nodes for its policy, a dead node moves to the end of
+ * the list, and the last one takes its place. Here a second node is down. */
+START_TEST(a_block_is_found_although_its_new_node_is_down)
+{
+    struct cluster *c = new_cluster(6, &ec42);
+    size_t n = (size_t)PLACEMENT_PARTITIONS * 6;
+    uint32_t *table = calloc(n, sizeof *table);
+    struct placement *newer = NULL;
+
+    write_object(c, STRIPE);
+    for (size_t i = 0; i < n; i++) {
+        size_t old = i % 6 == 0 ? i + 5 : i % 6 == 5 ? i - 5 : i;
+
+        table[i] = placement_table(c->placement)[old];
+    }
+    ck_assert_int_eq(placement_decode(table, 6, &newer), 0);
+    objio_set_placement(c->objio, newer, LAYOUT + 1);
+    block_fake_set_mode(c->fake, c->nodes[0], FAKE_DOWN);
+    block_fake_set_mode(c->fake, c->nodes[1], FAKE_DOWN);
+    ck_assert_int_eq(read_range(c, 0, STRIPE), 0);
+    placement_unref(newer);
+    free(table);
+    free_cluster(c);
+}
+END_TEST
+
 /* By the old placement, of six nodes, three of the blocks are nowhere. */
 START_TEST(a_read_that_finds_too_little_goes_by_a_newer_placement)
 {
@@ -741,6 +767,7 @@ int main(void)
     tcase_add_test(reads, a_node_that_serves_other_streams_is_hedged_later);
     tcase_add_test(reads,
                    a_read_that_finds_too_little_goes_by_a_newer_placement);
+    tcase_add_test(reads, a_block_is_found_although_its_new_node_is_down);
     tcase_add_test(reads, blocks_are_found_on_nodes_that_have_left_the_list);
     tcase_add_loop_test(reads, reads_are_right_with_any_two_bad_nodes, 0, 6);
     suite_add_tcase(suite, reads);
