@@ -145,7 +145,6 @@ static int find_blocks(struct block_store *store,
                              reply);
         }
     }
-    reply->n_held = rc == 0 ? n : 0;
     return rc;
 }
 
@@ -164,13 +163,15 @@ static void run_check(struct rpc_request *request, void *context)
     reply.held = held;
     block_store_lock_placement(service->options.store);
     rc = parse_check(service, message, objects, &msg);
-    if (rc == 0 && message->sync) {
-        rc = block_store_sync(service->options.store);
-    }
     if (rc == 0) {
         rc = find_blocks(service->options.store, objects, message->n_object,
                          &reply);
     }
+    /* An earlier sync would miss the blocks that have arrived meanwhile. */
+    if (rc == 0 && message->sync) {
+        rc = block_store_sync(service->options.store);
+    }
+    reply.n_held = rc == 0 ? message->n_object : 0;
     block_store_unlock_placement(service->options.store);
     reply.error = -rc;
     reply.detail = msg.text;
