@@ -226,8 +226,7 @@ static int submit_once(struct session *session,
     if (rc == -ENOSPC) {
         rc = lost_reply_recheck_full(session, submission, &ret_result->reply);
     }
-    session_record_result(session, submission->ops[0],
-                          rc == 0 ? ret_result->reply->result[0] : NULL);
+    session_record_result(session, submission->ops[0], rc, ret_result->reply);
     end_ops(session, submission, rc);
     if (rc != 0) {
         return rc;

@@ -548,10 +548,12 @@ void session_number_op_locked(struct session *session,
                               Gabion__Op *op);
 
 /* Call before a synchronous op leaves the window, after which the shard may
- * drop its result. `result` is NULL without a reply. */
+ * drop its result. `reply` is used only if `rc` is 0. Of the other errors, only
+ * -ENOSPC shows that the op was not applied. */
 void session_record_result(struct session *session,
                            const Gabion__Op *op,
-                           const Gabion__OpResult *result);
+                           int rc,
+                           const Gabion__SubmitReply *reply);
 
 /* Call after each change of a queued op, and when it leaves the queue. */
 void session_record_op_locked(struct session *session,

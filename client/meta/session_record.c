@@ -83,16 +83,19 @@ void session_number_op_locked(struct session *session,
 
 void session_record_result(struct session *session,
                            const Gabion__Op *op,
-                           const Gabion__OpResult *result)
+                           int rc,
+                           const Gabion__SubmitReply *reply)
 {
+    const Gabion__OpResult *result = rc == 0 ? reply->result[0] : NULL;
+    int error = result != NULL ? result->error : -rc;
     struct call_step_record step;
 
     if (!is_step(session, op, &step)) {
         return;
     }
-    if (result == NULL || result->error == ESTALE) {
+    if (result != NULL ? error == ESTALE : error != ENOSPC) {
         step.outcome.state = GABION__OUTCOME_STATE__OUTCOME_FORGOTTEN;
-    } else if (result->error != 0) {
+    } else if (result == NULL || error != 0) {
         step.outcome.state = GABION__OUTCOME_STATE__OUTCOME_NOT_APPLIED;
     } else {
         if (op->body_case == GABION__OP__BODY_CLONE) {

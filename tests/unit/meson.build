@@ -416,6 +416,7 @@ wrapped = {
   'file_read': ['objio_read'],
   'fs': ['fs_charge_create'],
   'fs_attr': ['lease_defer'],
+  'fs_handover': ['meta_client_submit'],
   'page_vfs': ['posix_fadvise64'],
   'raft_log_redo': ['pread64'],
   'recall_channel': ['rpc_reply', 'rpc_request_message', 'rpc_request_method'],

@@ -35,6 +35,21 @@ static int commit_unless_full(struct file_meta *meta,
     return is_full ? -ENOSPC : real_meta.commit(meta, commit, ret_attrs);
 }
 
+static _Atomic bool refuses_links;
+
+__typeof__(meta_client_submit) __real_meta_client_submit,
+    __wrap_meta_client_submit;
+
+int __wrap_meta_client_submit(struct meta_client *client,
+                              struct meta_submission *submission,
+                              Gabion__SubmitReply **ret_reply)
+{
+    return refuses_links &&
+                   submission->ops[0]->body_case == GABION__OP__BODY_LINK
+               ? -ENOSPC
+               : __real_meta_client_submit(client, submission, ret_reply);
+}
+
 /* Connect a new client, as `a`. */
 static void start_process(void)
 {
@@ -232,6 +247,25 @@ START_TEST(a_repeated_call_keeps_its_draft)
 }
 END_TEST
 
+START_TEST(a_call_that_a_full_shard_has_refused_is_repeated)
+{
+    uint64_t ino = make_file("old", "");
+    struct fs_entry entry;
+
+    fs_record_session(a.client);
+    refuses_links = true;
+    call_begin(2);
+    FAILS(fs_link(a.client, ino, dir, "new", &entry), ENOSPC);
+    call_begin(0);
+    refuses_links = false;
+    hand_over(true, NULL);
+    call_begin(2);
+    OK(fs_link(a.client, ino, dir, "new", &entry));
+    call_begin(0);
+    fs_forget(a.client, ino, 1);
+}
+END_TEST
+
 /* To its shard, an unused number is like that of a freed inode. In the first
  * case the client has released it, and in the second it has lost its session.
  */
@@ -352,6 +386,7 @@ int main(void)
         a_search_for_a_name_still_finds_the_snapshots,
         a_lost_create_leaves_no_reference,
         a_repeated_call_keeps_its_draft,
+        a_call_that_a_full_shard_has_refused_is_repeated,
         a_freed_file_cannot_be_synced,
         the_next_leased_locks_refresh_mappings,
         inherited_data_keeps_its_room_in_a_quota,
