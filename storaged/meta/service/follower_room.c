@@ -23,15 +23,26 @@
 #define SHORTAGE_MS 3000
 #define POLL_MS     100
 
+/* An op waits this long for a follower that stalls or restarts, if that one may
+ * have room for it. */
+#define PATIENCE_MS 8000
+
 /* A follower that lacks entries of this age does not count, because the others
  * would have to commit without it. */
 #define LAG_MS 1000
 
 #define PAUSE_MS 10
 
+struct room_size {
+    uint64_t known;
+    uint64_t hoped; /* if the followers that have not replied are empty */
+};
+
+static const struct room_size unlimited = { UINT64_MAX, UINT64_MAX };
+
 struct account {
-    uint64_t room;  /* at the last query */
-    uint64_t taken; /* since that query began */
+    struct room_size room; /* at the last query */
+    uint64_t taken;        /* since that query began */
     int64_t queried_ms;
     int64_t shortage_begin_ms;
     int64_t shortage_end_ms;
@@ -58,12 +69,16 @@ struct follower_room {
 /* Space may have been freed since an older query, so that refuses no op. */
 static int refuse(struct account *account, uint64_t size, int64_t now_ms)
 {
+    uint64_t room;
+
     if (now_ms >= account->shortage_end_ms) {
         account->shortage_begin_ms = now_ms;
     }
     account->shortage_end_ms = now_ms + SHORTAGE_MS;
-    return size > account->room &&
-                   account->queried_ms > account->shortage_begin_ms
+    room = now_ms - account->shortage_begin_ms < PATIENCE_MS
+               ? account->room.hoped
+               : account->room.known;
+    return size > room && account->queried_ms > account->shortage_begin_ms
                ? -ENOSPC
                : -EAGAIN;
 }
@@ -79,7 +94,7 @@ int follower_room_take(struct follower_room *room,
 
     assert(shard < META_SHARDS_MAX);
     LOCK_GUARD(&room->lock);
-    if (size > 0 && account->taken + size > account->room) {
+    if (size > 0 && account->taken + size > account->room.known) {
         rc = refuse(account, size, now_ms);
     } else {
         account->taken += size + granted_size;
@@ -97,7 +112,7 @@ uint64_t follower_room_get(struct follower_room *room, uint32_t shard)
 {
     assert(shard < META_SHARDS_MAX);
     LOCK_GUARD(&room->lock);
-    return room->accounts[shard].room;
+    return room->accounts[shard].room.known;
 }
 
 /* ------------------------------------------------------------------ queries */
@@ -154,7 +169,7 @@ static size_t list_current(struct follower_room *room,
 
 /* Without the replies of a majority the room is unknown. Ops must then wait for
  * the nodes, and not fail. */
-static uint64_t query(struct follower_room *room, uint32_t shard)
+static struct room_size query(struct follower_room *room, uint32_t shard)
 {
     Gabion__RoomReply *replies[RAFT_MEMBERS_MAX];
     uint64_t sizes[RAFT_MEMBERS_MAX];
@@ -165,11 +180,11 @@ static uint64_t query(struct follower_room *room, uint32_t shard)
 
     if (raft_node_view(room->config.raft, shard, &view) != 0 ||
         !view.is_leader || view.n_needed == 0) {
-        return UINT64_MAX;
+        return unlimited;
     }
     n_nodes = list_current(room, shard, &view, nodes);
     if (n_nodes < view.n_needed) {
-        return UINT64_MAX;
+        return unlimited;
     }
     meta_space_query(room->config.space, nodes, n_nodes, replies);
     for (size_t i = 0; i < n_nodes; i++) {
@@ -178,8 +193,15 @@ static uint64_t query(struct follower_room *room, uint32_t shard)
             gabion__room_reply__free_unpacked(replies[i], NULL);
         }
     }
+    if (n < view.n_needed) {
+        return unlimited;
+    }
     SORT(sizes, n, by_u64);
-    return n >= view.n_needed ? sizes[n - view.n_needed] : UINT64_MAX;
+    for (size_t i = n; i < view.n_voters; i++) {
+        sizes[i] = UINT64_MAX;
+    }
+    return (struct room_size){ sizes[n - view.n_needed],
+                               sizes[view.n_voters - view.n_needed] };
 }
 
 /* Advance `*shard` to the next one for which a query is due, if there is any.
@@ -211,7 +233,7 @@ static int64_t step(void *context)
     for (uint32_t shard = 0; find_due(room, &shard, &taken); shard++) {
         struct account *account = &room->accounts[shard];
         int64_t begin_ms = clock_mono_ms();
-        uint64_t size = query(room, shard);
+        struct room_size size = query(room, shard);
 
         LOCK_GUARD(&room->lock);
         assert(account->taken >= taken);
@@ -237,7 +259,7 @@ int follower_room_new(const struct follower_room_config *config,
     room->config = *config;
     (void)pthread_mutex_init(&room->lock, NULL);
     for (size_t i = 0; i < META_SHARDS_MAX; i++) {
-        room->accounts[i].room = UINT64_MAX;
+        room->accounts[i].room = unlimited;
     }
     *ret_room = room;
     return 0;

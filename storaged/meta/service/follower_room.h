@@ -38,7 +38,8 @@ void follower_room_free(struct follower_room *room); /* NULL is allowed */
 
 /* Take room for ops of `size` bytes, and for `granted_size` bytes of ops that
  * must not be refused.
- * Errors: -ENOSPC; -EAGAIN the room is being queried again */
+ * Errors: -ENOSPC; -EAGAIN the room is being queried again, or a follower is
+ * awaited */
 MUST_CHECK int follower_room_take(struct follower_room *room,
                                   uint32_t shard,
                                   uint64_t size,

@@ -322,6 +322,26 @@ START_TEST(nobody_is_refused_while_a_node_that_may_have_room_is_awaited)
 }
 END_TEST
 
+START_TEST(a_full_follower_does_not_decide_while_another_restarts)
+{
+    struct mount mount = start_led_by_first(3);
+    int64_t end_ms;
+
+    set_free(2, 0);
+    metadata_world_stop(&world, 3);
+    end_ms = clock_mono_ms() + PATIENCE_MS;
+    while (try_create(&mount, 1) != EREMCHG) { /* until the next query */
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        mount.sequence++;
+        pause_ms(100);
+    }
+    for (unsigned i = 0; i < 3; i++) {
+        pause_ms(300); /* more than a poll of the followers */
+        ck_assert_int_eq(try_create(&mount, 1), EREMCHG);
+    }
+}
+END_TEST
+
 START_TEST(a_lone_replica_without_room_says_so)
 {
     struct mount mount = start_led_by_first(1);
@@ -351,6 +371,8 @@ int main(void)
         tcase, nobody_is_refused_while_a_node_that_may_have_room_is_awaited);
     tcase_add_loop_test(tcase, a_leader_with_room_does_not_fill_its_majority, 0,
                         2);
+    tcase_add_test(tcase,
+                   a_full_follower_does_not_decide_while_another_restarts);
     tcase_add_test(tcase, a_lone_replica_without_room_says_so);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
