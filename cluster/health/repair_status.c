@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "cluster/health/space_status.h"
+#include "cluster/map/id_list.h"
 #include "common/object/policy.h"
 
 static bool has_blocks(const struct node_status *node)
@@ -114,7 +115,8 @@ static int count_down_draining(const struct cluster_status *status)
 
 /* Count the draining nodes that are dead. Their death changes no layout, so no
  * search follows it, and the recorded margins may still count their blocks. */
-static int count_dead_draining(const struct cluster_status *status)
+static int count_dead_draining(const struct cluster_status *status,
+                               const Gabion__ShardStatsReply *reply)
 {
     int n = 0;
 
@@ -122,7 +124,9 @@ static int count_dead_draining(const struct cluster_status *status)
         const struct cluster_node *node = &status->map->nodes[i];
 
         n += node->is_draining && node->is_dead &&
-             !has_blocks(&status->nodes[i]);
+             !has_blocks(&status->nodes[i]) &&
+             !id_list_has32(reply->discounted_node, reply->n_discounted_node,
+                            node->id);
     }
     return n;
 }
@@ -201,7 +205,6 @@ struct repair_status status_repair(const struct cluster_status *status)
     uint64_t layout = cluster_map_layout(status->map);
     const struct policy_list used = status_list_policies(status);
     int n_down = count_down_assigned(status) + count_down_draining(status);
-    int n_doubtful = count_dead_draining(status);
     struct repair_status repair = {
         .margin = INT_MAX,
         .margin_max = INT_MAX,
@@ -220,6 +223,7 @@ struct repair_status status_repair(const struct cluster_status *status)
             repair.n_unchecked_shards++;
         }
         if (leader != NULL && leader->n_repair > 0) {
+            int n_doubtful = count_dead_draining(status, leader->reply);
             int margin = find_safe_margin(status, leader, n_down, n_doubtful);
 
             repair.margin = MIN(repair.margin, margin);

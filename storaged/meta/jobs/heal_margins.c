@@ -22,10 +22,20 @@ struct survey {
     uint32_t holders[PLACEMENT_NODES_MAX];
 };
 
+/* Dead nodes that were being drained. Status subtracts any further ones. */
+#define DISCOUNTED_MAX 64u
+
+struct discounted {
+    size_t n;
+    uint32_t nodes[DISCOUNTED_MAX];
+};
+
 struct heal_margins {
-    pthread_mutex_t lock; /* guards what follows */
-    struct survey last;   /* of the last complete round */
-    struct survey next;   /* of the round in progress */
+    pthread_mutex_t lock;         /* guards what follows */
+    struct survey last;           /* of the last complete round */
+    struct survey next;           /* of the round in progress */
+    struct discounted dead;       /* in the healer's map */
+    struct discounted discounted; /* and throughout a round or pass */
 };
 
 /* ------------------------------------------------------------------- survey */
@@ -87,6 +97,28 @@ static void add_located(struct survey *survey, const struct heal_object *object)
     }
 }
 
+void heal_margins_set_map(struct heal_margins *margins,
+                          const struct cluster_map *map)
+{
+    struct discounted dead = { .n = 0 };
+    struct discounted discounted = { .n = 0 };
+
+    LOCK_GUARD(&margins->lock);
+    for (size_t i = 0; map != NULL && i < map->n_nodes; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+
+        if (node->is_dead && node->is_draining && dead.n < DISCOUNTED_MAX) {
+            dead.nodes[dead.n++] = node->id;
+            if (id_list_has32(margins->discounted.nodes, margins->discounted.n,
+                              node->id)) {
+                discounted.nodes[discounted.n++] = node->id;
+            }
+        }
+    }
+    margins->dead = dead;
+    margins->discounted = discounted;
+}
+
 void heal_margins_reset(struct heal_margins *margins)
 {
     LOCK_GUARD(&margins->lock);
@@ -110,6 +142,13 @@ void heal_margins_end_round(struct heal_margins *margins)
 {
     LOCK_GUARD(&margins->lock);
     margins->last = margins->next;
+    margins->discounted = margins->dead;
+}
+
+void heal_margins_end_pass(struct heal_margins *margins)
+{
+    LOCK_GUARD(&margins->lock);
+    margins->discounted = margins->dead;
 }
 
 void heal_margins_amend(struct heal_margins *margins,
@@ -215,6 +254,10 @@ void heal_margins_report(struct heal_margins *margins,
 
     (void)pthread_mutex_lock(&margins->lock);
     survey = margins->last;
+    reply->discounted_node =
+        copy_ids(margins->discounted.nodes, margins->discounted.n);
+    reply->n_discounted_node =
+        reply->discounted_node != NULL ? margins->discounted.n : 0;
     (void)pthread_mutex_unlock(&margins->lock);
     if (survey.margin == INT32_MAX && reply->n_repair > OBJECTS_MAX) {
         reply->salvages = reply->n_lost > 0;

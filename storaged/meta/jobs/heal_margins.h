@@ -25,6 +25,11 @@ struct heal_margins;
 MUST_CHECK int heal_margins_new(struct heal_margins **ret_margins);
 void heal_margins_free(struct heal_margins *margins); /* NULL is allowed */
 
+/* The map for the next rounds, or NULL on a follower. No round is in progress.
+ */
+void heal_margins_set_map(struct heal_margins *margins,
+                          const struct cluster_map *map);
+
 /* Discard the survey, because the layout or the leader has changed. */
 void heal_margins_reset(struct heal_margins *margins);
 
@@ -37,6 +42,9 @@ void heal_margins_add(struct heal_margins *margins,
 
 /* The round is complete, and replaces the survey. */
 void heal_margins_end_round(struct heal_margins *margins);
+
+/* A pass has recorded new margins for all marked objects. */
+void heal_margins_end_pass(struct heal_margins *margins);
 
 /* A pass has located a marked object, which may have lost blocks since the
  * survey. */

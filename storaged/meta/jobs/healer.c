@@ -497,8 +497,11 @@ static int switch_layout(struct healer *healer)
     if (rc == 0) {
         rc = run_pass(healer, &pass);
     }
-    return rc != 0 ? rc
-                   : heal_ops_set_layout(healer->job.shard, 0, pass.number);
+    if (rc != 0) {
+        return rc;
+    }
+    heal_margins_end_pass(healer->margins);
+    return heal_ops_set_layout(healer->job.shard, 0, pass.number);
 }
 
 /* Run a pass for nodes that have restarted or returned, if one is due. */
@@ -682,6 +685,7 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
     if (rc != 0 || term == 0) {
         return rc;
     }
+    heal_margins_set_map(healer->margins, healer->map);
     if (healer->term != term) {
         healer->term = term;
         instance_poll_expire_all(healer->job.host->instances);
@@ -731,6 +735,7 @@ static int64_t follow(void *context)
     heal_inbox_discard(&healer->inbox);
     heal_reports_clear(&healer->urgent);
     heal_margins_reset(healer->margins);
+    heal_margins_set_map(healer->margins, NULL);
     return WORKER_NO_TIMER;
 }
 
