@@ -31,6 +31,9 @@ extern const struct action setting_commands[];
 extern const struct action shard_commands[];
 extern const struct action inspections[];
 
+/* Whether the cluster may have a node that `sim_cluster` does not list yet. */
+bool node_commands_is_adding(void);
+
 void node_commands_finish(void);
 void setting_commands_prepare(void);
 void setting_commands_finish(void);

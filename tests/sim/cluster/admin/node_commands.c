@@ -10,6 +10,7 @@
 #define RETRY_NS      (2 * SECOND)
 
 static unsigned n_additions;
+static bool is_adding;
 static bool may_drain[NODES_MAX];
 static bool may_be_in_maintenance[NODES_MAX];
 static struct sim_node *leaving; /* its removal may have been requested */
@@ -21,6 +22,7 @@ static void add_on(struct machine *host, struct rng *rng)
     int64_t until_ns = now_ns() + actions_left_ns() + SETTLE_NS;
     char *address = cluster_next_address(host);
 
+    is_adding = true;
     for (;;) {
         struct process *command = gabion_start("node add %s", address);
 
@@ -36,7 +38,13 @@ static void add_on(struct machine *host, struct rng *rng)
     free(address);
     action_sleep(rng_scale(rng, MILLISECOND, 5 * SECOND));
     service_enable(cluster_add_node(host));
+    is_adding = false;
     mounts_set_seeds(sim_cluster.seeds);
+}
+
+bool node_commands_is_adding(void)
+{
+    return is_adding;
 }
 
 static bool add(struct rng *rng)

@@ -113,13 +113,14 @@ static bool can_read_without(unsigned nodes)
 }
 
 /* failures.md, "Writing with too few nodes": "Full nodes never narrow a code,
- * and a single node takes no writes." */
+ * and a single node takes no writes." No code is narrower than copies. */
 static bool can_write_without(unsigned n_nodes, bool has_full)
 {
     const struct sim_cluster *c = &sim_cluster;
 
     return n_nodes <= c->k + c->m - c->min_write ||
-           (!c->is_strict && !has_full && n_nodes + 2 <= c->n_fewest);
+           (!c->is_strict && !has_full &&
+            n_nodes + (c->k > 1 ? 2 : c->min_write) <= c->n_fewest);
 }
 
 static bool has_served_term(unsigned nodes)

@@ -12,10 +12,12 @@
 #define MOUNT_NS   (60 * SECOND)
 #define CHUNK_SIZE (1 << 20)
 
-/* Files and snapshots can expire meanwhile. */
+/* Snapshots can expire meanwhile. */
 static char *describe(const char *path, int rc)
 {
-    return rc >= 0 || rc == -ENOENT || rc == -ESTALE
+    bool may_expire = strstr(path, "/.snapshots") != NULL;
+
+    return rc >= 0 || (may_expire && (rc == -ENOENT || rc == -ESTALE))
                ? NULL
                : sim_format("%s gives %s", path, strerrorname_np(-rc));
 }

@@ -141,7 +141,8 @@ static void add_node(void)
     struct machine *host = cluster_add_host();
     char *address = cluster_next_address(host);
 
-    if (gabion_run(PATIENCE_NS, "node add %s", address)->status == 0) {
+    if (!node_commands_is_adding() &&
+        gabion_run(PATIENCE_NS, "node add %s", address)->status == 0) {
         service_enable(cluster_add_node(host));
         mounts_set_seeds(sim_cluster.seeds);
     }
