@@ -152,6 +152,10 @@ def draw(texts: Mapping[str, str], seed: int) -> list[Change]:
     return [change for _, change in sorted(drawn, key=lambda pair: pair[0])]
 
 
+def blank_comment(match: re.Match[str]) -> str:
+    return " " * len(match[0]) if match[0].startswith("/*") else match[0]
+
+
 def list_syncs(texts: Mapping[str, str]) -> list[Change]:
     """The removal of each call that syncs, and of each setting that makes writes synchronous."""
     changes = []
@@ -161,7 +165,7 @@ def list_syncs(texts: Mapping[str, str]) -> list[Change]:
         for match in SYNC_CALL.finditer(code):
             start, end = match.start(), scan_right(code, match.end()) + 1
             sites.append(([(start, end, "0")], [(start, start, "(PROBE(@, 1), "), (end, end, ")")]))
-        for match in SYNC_SETTING.finditer(text):
+        for match in SYNC_SETTING.finditer(NOT_CODE.sub(blank_comment, text)):
             body = text.rfind("\n{\n", 0, match.start()) + 2
             if text.find("\n}", body) > match.start() > body > 1:
                 sites.append(([(*match.span(), "0")], [(body, body, " PROBE(@, 1);")]))
