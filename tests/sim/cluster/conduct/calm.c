@@ -35,6 +35,7 @@ void calm_choose(void)
         { "admin.query", 1 },
         { "admin.scrub", 1 },
         { "admin.fsck*", 1 },
+        { "shape.unequal_disks", 0 }, /* their weights would move blocks */
         { "cpu.saturated", 0 },
         { "cpu.stall_us", 100 },
         { "disk.rotational", 0 },
