@@ -166,7 +166,7 @@ static int read_file(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 static int get_size(sqlite3_file *file, sqlite3_int64 *ret_size)
 {
     (void)file;
-    *ret_size = (sqlite3_int64)(opened->n_pages * PAGE);
+    *ret_size = (sqlite3_int64)opened->n_pages * (sqlite3_int64)PAGE;
     return SQLITE_OK;
 }
 

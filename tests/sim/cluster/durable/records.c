@@ -203,7 +203,10 @@ bool record_was_kept(struct stored_record *record)
         return record->was_kept;
     }
     payload = load(record, kept_read);
-    record->was_kept = payload.bytes != NULL;
+    if (payload.bytes == NULL) {
+        return false;
+    }
+    record->was_kept = true;
     for (size_t at = 0; record->type != STORED_BLOCK && at < payload.size;
          at += ENTRY_SIZE) {
         if (record->type == STORED_TOMBSTONE) {
@@ -212,7 +215,7 @@ bool record_was_kept(struct stored_record *record)
             keep_removal(segment->store, payload.bytes + at);
         }
     }
-    return record->was_kept;
+    return true;
 }
 
 bool record_is_readable(const struct stored_record *record)
