@@ -597,10 +597,9 @@ END_TEST
 /* The nodes that are away could rebuild it, but all others deny having it. */
 START_TEST(a_deleted_object_is_not_awaited_on_its_own_nodes)
 {
-    const struct objio_policy ec22 = { .k = 2,
-                                       .m = 2,
-                                       .unit = UNIT,
-                                       .min_write = 3 };
+    const struct objio_policy ec22 = {
+        .k = 2, .m = 2, .unit = UNIT, .min_write = 3
+    };
     struct cluster *c = new_cluster(4, &ec22);
 
     write_object(c, UNIT);
