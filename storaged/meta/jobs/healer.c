@@ -3,18 +3,13 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <sys/random.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
-#include "storaged/meta/jobs/heal_inbox.h"
-#include "storaged/meta/jobs/heal_margins.h"
 #include "storaged/meta/jobs/heal_ops.h"
-#include "storaged/meta/jobs/heal_verify.h"
-#include "storaged/meta/jobs/heal_work.h"
-#include "storaged/meta/jobs/rate_meter.h"
+#include "storaged/meta/jobs/healer_impl.h"
 
 /* Minimum time between steps. */
 #define PERIOD_MS 1000
@@ -22,57 +17,16 @@
 /* How often to check for nodes that have returned or restarted. */
 #define POLL_MS 2000
 
-/* With an unchanged layout: the time between passes, and from a node's return
- * to the pass over the objects since then. */
-#define PASS_PERIOD_MS       ((int64_t)24 * 3600 * 1000)
+/* From a node's return to the pass over the objects since then. */
 #define PASS_AFTER_RETURN_MS 60000
 
 /* The previous leader has made that pass for nodes that started earlier than
  * this before. */
 #define RECENT_START_MS ((int64_t)3 * PASS_AFTER_RETURN_MS)
 
-/* That pass reaches this much further back if it can, because the start of a
- * node is known only approximately. */
-#define RECENT_MARGIN_MS 5000
-
-/* Between attempts to verify a node that does not report its blocks. */
-#define VERIFY_RETRY_MS 2000
-
 /* A batch ends once it has this many bytes, so that progress is visible and
  * newly endangered objects do not wait long. */
 #define BATCH_BYTES (1u << 30)
-
-struct healer {
-    struct shard_job job;
-    struct cluster_map *map;  /* counted: the map of `nodes` */
-    struct heal_nodes *nodes; /* owned */
-    struct heal_work work;
-    struct heal_verify *verify;   /* owned */
-    struct heal_margins *margins; /* owned */
-    int64_t next_verify_ms;       /* no pass for unverified nodes before then */
-    uint64_t layout;              /* of `map` */
-    uint64_t term;                /* of the last step; 0: as a follower */
-    size_t n_up;                  /* nodes that were up at the last check */
-    int64_t next_pass_ms;         /* if the layout does not change */
-    int64_t next_recheck_ms;      /* the pass after a return; 0: none is due */
-    int64_t recheck_since_ms;     /* it scans the objects since then */
-    int64_t next_round_ms;        /* after an incomplete round */
-    int64_t back_off_ms;          /* the delay before that round */
-    int64_t begin_ms;        /* of the rounds since there were marked objects;
-                                0: there are none */
-    uint64_t n_repaired;     /* objects; only grows, like n_bytes */
-    uint64_t n_bytes;        /* restored */
-    uint64_t begin_repaired; /* n_repaired at begin_ms */
-    uint64_t begin_bytes;    /* n_bytes at begin_ms */
-    struct rate_meter rate_meter;
-    struct heal_inbox inbox;
-    struct heal_reports urgent; /* assessed, but not yet repaired */
-
-    /* Guarded by the job's lock. */
-    bool is_pass_requested; /* a pass is to begin now */
-    bool is_passing;        /* a pass is in progress */
-    uint64_t n_passes;      /* completed */
-};
 
 /* -------------------------------------------------------------------- speed */
 
@@ -99,8 +53,7 @@ uint64_t healer_n_passes(struct healer *healer)
 
 /* ---------------------------------------------------------------- the map */
 
-/* Whether the newest map has a different layout. */
-static bool is_outdated(const struct healer *healer)
+bool healer_is_outdated(const struct healer *healer)
 {
     struct cluster_map *map = shard_job_map(&healer->job);
     bool is = cluster_map_layout(map) != healer->layout;
@@ -152,8 +105,7 @@ static bool have_nodes_returned(struct healer *healer)
     return any;
 }
 
-/* Have the objects since `since_ms` scanned in `delay_ms` at the latest. */
-static void schedule_recheck(struct healer *healer,
+void healer_schedule_recheck(struct healer *healer,
                              int64_t since_ms,
                              int64_t delay_ms)
 {
@@ -174,12 +126,12 @@ static void note_return(struct healer *healer)
     heal_nodes_reset_backoff(healer->nodes);
     healer->next_round_ms = 0;
     healer->next_verify_ms = 0;
-    schedule_recheck(healer, heal_verify_started_ms(healer->verify, after_ms),
-                     PASS_AFTER_RETURN_MS);
+    healer_schedule_recheck(healer,
+                            heal_verify_started_ms(healer->verify, after_ms),
+                            PASS_AFTER_RETURN_MS);
 }
 
-/* Returns whether an unverified node has appeared. */
-static bool poll_nodes(struct healer *healer)
+bool healer_poll_nodes(struct healer *healer)
 {
     bool has_appeared = heal_verify_poll(healer->verify);
 
@@ -187,17 +139,6 @@ static bool poll_nodes(struct healer *healer)
         note_return(healer);
     }
     return has_appeared;
-}
-
-/* `has_ended`: as in heal_verify_get_update() */
-static int publish_verified(struct healer *healer, bool has_ended)
-{
-    Gabion__MarkObjects *update =
-        heal_verify_get_update(healer->verify, has_ended);
-
-    return update != NULL ? shard_run_op(healer->job.shard,
-                                         GABION__OP__BODY_MARK_OBJECTS, update)
-                          : 0;
 }
 
 void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op)
@@ -304,9 +245,7 @@ bool healer_is_assessing(struct healer *healer)
     return heal_inbox_has_doubts(&healer->inbox);
 }
 
-/* Repair the objects with new damage, until further reports arrive. A round
- * follows, for any that remain. */
-static int heal_reported(struct healer *healer)
+int healer_heal_reported(struct healer *healer)
 {
     int rc;
 
@@ -315,7 +254,7 @@ static int heal_reported(struct healer *healer)
     }
     rc = heal_inbox_assess(&healer->inbox, healer->job.shard, &healer->work,
                            &healer->urgent);
-    while (rc == 0 && healer->urgent.n > 0 && !is_outdated(healer)) {
+    while (rc == 0 && healer->urgent.n > 0 && !healer_is_outdated(healer)) {
         struct heal_settlements settled = { .body =
                                                 GABION__SETTLE_OBJECTS__INIT };
 
@@ -328,224 +267,6 @@ static int heal_reported(struct healer *healer)
     if (rc == -EINTR) {
         heal_reports_add_batch(&healer->urgent, &healer->work);
         return 0;
-    }
-    return rc;
-}
-
-/* --------------------------------------------------------------------- pass */
-
-/* A pass over all objects, or over recent ones. */
-struct pass {
-    uint64_t number;    /* 0: the layout is unchanged */
-    bool only_verifies; /* it ends when no unverified node needs it */
-    int64_t since_ms; /* of the recent objects; HEAL_VERIFY_ALL: all objects */
-    struct meta_object_list recent; /* those objects; no `ids`: all objects */
-    struct shard_job_round round;   /* over all objects */
-    uint64_t n_objects;
-    uint64_t n_marked;
-};
-
-static int read_batch(struct healer *healer,
-                      struct pass *pass,
-                      struct meta_stored_object ret_stored[HEAL_BATCH],
-                      size_t *ret_n)
-{
-    struct shard *shard = healer->job.shard;
-    int rc;
-
-    *ret_n = 0;
-    if (pass->recent.ids != NULL) {
-        return SHARD_QUERY(shard, meta_read_listed_objects, &pass->recent,
-                           HEAL_BATCH, ret_stored, ret_n);
-    }
-    if (pass->round.is_over) {
-        return 0;
-    }
-    rc = SHARD_QUERY(shard, meta_read_objects, &pass->round.after, HEAL_BATCH,
-                     ret_stored, ret_n);
-    if (rc != 0) {
-        return rc;
-    }
-    return shard_job_round_advance(
-        &pass->round, *ret_n == HEAL_BATCH ? &ret_stored[*ret_n - 1].id : NULL);
-}
-
-/* Scan the next batch. `*ret_done`: no objects were left. */
-static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
-{
-    struct heal_work *work = &healer->work;
-    struct heal_marks marks = { .body = GABION__MARK_OBJECTS__INIT };
-    struct meta_stored_object stored[HEAL_BATCH];
-    int rc = read_batch(healer, pass, stored, &work->n);
-
-    *ret_done = rc == 0 && work->n == 0;
-    if (rc != 0 || *ret_done) {
-        return rc;
-    }
-    for (size_t i = 0; i < work->n; i++) {
-        work->objects[i].stored = stored[i];
-    }
-    rc = heal_work_locate(work, false);
-    for (size_t i = 0; i < work->n && rc == 0; i++) {
-        heal_verify_skip(healer->verify, &work->objects[i]);
-        if (stored[i].is_marked && pass->number == 0) {
-            heal_margins_amend(healer->margins, &work->objects[i]);
-        }
-        if (heal_ops_needs_mark(&work->objects[i], pass->number != 0)) {
-            heal_ops_add_mark(&marks, &work->objects[i]);
-        }
-    }
-    pass->n_objects += work->n;
-    pass->n_marked += marks.body.n_object;
-    return rc != 0 ? rc : heal_ops_run_marks(healer->job.shard, &marks);
-}
-
-static int random_number(uint64_t *ret_number)
-{
-    *ret_number = 0;
-    while (*ret_number == 0) {
-        if (getrandom(ret_number, sizeof *ret_number, 0) !=
-            sizeof *ret_number) {
-            return -EIO;
-        }
-    }
-    return 0;
-}
-
-static void set_passing(struct healer *healer, bool is_passing)
-{
-    LOCK_GUARD(&healer->job.lock);
-    healer->is_passing = is_passing;
-}
-
-static void count_pass(struct healer *healer)
-{
-    LOCK_GUARD(&healer->job.lock);
-    healer->n_passes++;
-}
-
-/* List the objects since `pass->since_ms`. If that is not possible, the pass
- * covers all objects. */
-static void list_recent(struct healer *healer, struct pass *pass)
-{
-    int64_t margin_ms = pass->only_verifies ? 0 : RECENT_MARGIN_MS;
-    struct meta_reader *reader;
-    int rc = pass->since_ms != HEAL_VERIFY_ALL
-                 ? shard_reader_take(healer->job.shard, &reader)
-                 : -ERANGE;
-
-    if (rc == 0) {
-        rc = meta_read_recent_objects(reader, pass->since_ms - margin_ms,
-                                      &pass->recent);
-        if (rc != 0) {
-            rc =
-                meta_read_recent_objects(reader, pass->since_ms, &pass->recent);
-        }
-        shard_reader_release(healer->job.shard, reader);
-    }
-    if (rc != 0) {
-        pass->since_ms = HEAL_VERIFY_ALL;
-    }
-}
-
-/* Scan the objects. Errors: -EAGAIN there is a newer layout */
-static int run_pass(struct healer *healer, struct pass *pass)
-{
-    int64_t begin_ms = clock_mono_ms();
-    bool is_done = false;
-    int rc = shard_job_round_begin(&pass->round, healer->job.shard);
-
-    set_passing(healer, true);
-    list_recent(healer, pass);
-    heal_verify_begin(healer->verify, pass->since_ms);
-    while (rc == 0 && !is_done &&
-           (!pass->only_verifies || heal_verify_is_useful(healer->verify))) {
-        rc = is_outdated(healer) ? -EAGAIN : scan_batch(healer, pass, &is_done);
-        if (rc == 0) {
-            (void)poll_nodes(healer);
-            rc = publish_verified(healer, is_done);
-        }
-        if (rc == 0 && !is_done) {
-            rc = heal_reported(healer);
-        }
-    }
-    free(pass->recent.ids);
-    set_passing(healer, false);
-    if (rc == 0 && (pass->number != 0 || pass->n_marked > 0 ||
-                    (is_done && pass->only_verifies))) {
-        log_info("block scan finished shard=%" PRIu32 " objects=%" PRIu64
-                 " marked=%" PRIu64 " layout=%s ms=%" PRId64,
-                 shard_number(healer->job.shard), pass->n_objects,
-                 pass->n_marked, pass->number != 0 ? "new" : "old",
-                 clock_mono_ms() - begin_ms);
-    }
-    return rc;
-}
-
-/* Make the map's layout the shard's target, and mark the objects that must
- * move. */
-static int switch_layout(struct healer *healer)
-{
-    struct pass pass = { .since_ms = HEAL_VERIFY_ALL };
-    int rc = random_number(&pass.number);
-
-    heal_margins_reset(healer->margins);
-    if (rc == 0) {
-        rc =
-            heal_ops_set_layout(healer->job.shard, healer->layout, pass.number);
-    }
-    if (rc == 0) {
-        rc = run_pass(healer, &pass);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    heal_margins_end_pass(healer->margins);
-    return heal_ops_set_layout(healer->job.shard, 0, pass.number);
-}
-
-/* Run a pass for nodes that have restarted or returned, if one is due. */
-static int run_return_pass(struct healer *healer)
-{
-    int64_t now_ms = clock_mono_ms();
-    struct pass pass = { .since_ms = healer->recheck_since_ms };
-    int rc = 0;
-
-    if (healer->next_recheck_ms != 0 && now_ms >= healer->next_recheck_ms) {
-        healer->next_recheck_ms = 0;
-        rc = run_pass(healer, &pass);
-        if (rc != 0) {
-            schedule_recheck(healer, pass.since_ms, 0);
-        }
-    } else if (now_ms >= healer->next_verify_ms &&
-               heal_verify_is_due(healer->verify)) {
-        healer->next_verify_ms = now_ms + VERIFY_RETRY_MS;
-        pass.only_verifies = true;
-        pass.since_ms = heal_verify_since_ms(healer->verify);
-        rc = run_pass(healer, &pass);
-    }
-    return rc;
-}
-
-/* Run a pass if one is due. */
-static int run_due_pass(struct healer *healer)
-{
-    struct pass pass = { .since_ms = HEAL_VERIFY_ALL };
-    uint64_t layout;
-    uint64_t number;
-    int rc = SHARD_QUERY(healer->job.shard, meta_read_target_layout, &layout,
-                         &number);
-
-    if (rc == 0 && (layout != healer->layout || number != 0)) {
-        rc = switch_layout(healer);
-    } else if (rc == 0 && clock_mono_ms() >= healer->next_pass_ms) {
-        rc = run_pass(healer, &pass);
-    } else {
-        return rc == 0 ? run_return_pass(healer) : rc;
-    }
-    if (rc == 0) {
-        healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
-        count_pass(healer);
     }
     return rc;
 }
@@ -618,9 +339,10 @@ static int run_round(struct healer *healer, uint64_t *ret_n_left)
             *ret_n_left += n - settled.body.n_object;
         }
         if (rc == -EINTR || (rc == 0 && n > 0)) {
-            rc = heal_reported(healer);
+            rc = healer_heal_reported(healer);
         }
-        if (rc == 0 && (is_outdated(healer) || poll_nodes(healer))) {
+        if (rc == 0 &&
+            (healer_is_outdated(healer) || healer_poll_nodes(healer))) {
             rc = -EAGAIN;
         }
     }
@@ -690,7 +412,7 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
         healer->term = term;
         instance_poll_expire_all(healer->job.host->instances);
     }
-    (void)poll_nodes(healer);
+    (void)healer_poll_nodes(healer);
     if (have_nodes_returned(healer)) {
         note_return(healer);
     }
@@ -699,9 +421,9 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
         healer->next_round_ms = 0;
         healer->next_pass_ms = 0;
     }
-    rc = run_due_pass(healer);
+    rc = heal_pass_run_due(healer);
     if (rc == 0) {
-        rc = heal_reported(healer);
+        rc = healer_heal_reported(healer);
     }
     if (rc != 0 || clock_mono_ms() < healer->next_round_ms) {
         return rc;
