@@ -13,7 +13,7 @@ void distance_begin(void)
 {
     unsigned n = sim_cluster.n_hosts;
 
-    if (!run_is_tolerant() || !choose_flag("fault.distance", 6)) {
+    if (!run_is_tolerant() || !choose_flag("fault.distance", 15)) {
         return;
     }
     round_trip_ns = (choose_flag("distance.satellite", 50)

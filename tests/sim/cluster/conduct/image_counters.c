@@ -1,6 +1,8 @@
-/* The counters of the data path, when a client ends. */
+/* The counters of the data path and of the inodes, when a client ends. */
 #include "common/object/objio.h"
 #include "tests/sim/cluster/conduct/calm.h"
+
+#include "client/inode/inode_impl.h"
 
 __typeof__(objio_free) __real_objio_free, __wrap_objio_free;
 
@@ -15,4 +17,21 @@ void __wrap_objio_free(struct objio *objio)
         calm_check_count("degraded reads", stats.reads_degraded, 0);
     }
     __real_objio_free(objio);
+}
+
+__typeof__(inode_table_free) __real_inode_table_free, __wrap_inode_table_free;
+
+/* The table frees all inodes, so the check of the heap misses these. */
+void __wrap_inode_table_free(struct inode_table *table)
+{
+    if (table != NULL) {
+        uint64_t n = 0;
+
+        HASH_TABLE_FOR_EACH (link, &table->inodes) {
+            n += HASH_ENTRY(link, struct inode, link)->refs;
+        }
+        /* A client keeps its root. */
+        calm_check_count("references to inodes are left", n, 1);
+    }
+    __real_inode_table_free(table);
 }
