@@ -176,7 +176,7 @@ static bool protects_originals(const struct failure *f)
 
 static bool has_expired_meanwhile(const struct failure *f)
 {
-    return contact_may_have_expired(f->mount, f->dirty_ns);
+    return stores(f) && contact_may_have_expired(f->mount, f->dirty_ns);
 }
 
 static bool syncs_after_expiry(const struct failure *f)
