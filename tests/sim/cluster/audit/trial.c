@@ -68,6 +68,24 @@ static void isolate(void)
     }
 }
 
+/* A bad sector that a node has met may spoil a further block of its folio. */
+static bool has_unknown_damage(void)
+{
+    struct sim_census *census = sim_census_take();
+    bool has = false;
+
+    for (size_t i = 0; i < census->n_objects; i++) {
+        const struct counted *object = &census->objects[i];
+
+        for (size_t j = 0; j < object->n_copies; j++) {
+            has |= object->state == COUNTED_LIVE &&
+                   object->copies[j].state == COPY_LATENT;
+        }
+    }
+    sim_census_free(census);
+    return has;
+}
+
 /* ----------------------------------------------------------------- failures */
 
 /* The peers of a host without power get no reset, and must time out. */
@@ -315,6 +333,9 @@ static const char *run(void *context)
     char *problem;
 
     isolate();
+    if (has_unknown_damage()) {
+        return "unknown_damage";
+    }
     trial->subject = cluster_pick(&trial->rng);
     if (!await_margin(trial) || !obtain_promise(trial, &promise)) {
         return "no_promise";
