@@ -51,8 +51,8 @@ struct restore_service {
     /* Held while a request transfers blocks, so that the disks see one
      * sequence. Taken before `lock`. */
     pthread_mutex_t stream_lock;
-    pthread_mutex_t lock; /* guards what follows */
-    pthread_cond_t stopped;
+    pthread_mutex_t lock;   /* guards what follows */
+    pthread_cond_t changed; /* `stopping` or `limit` */
     bool stopping;
     struct token_count limit; /* the map's repair_limit */
     struct token_bucket bucket;
@@ -201,11 +201,14 @@ static bool is_stopping(struct restore_service *service)
     return service->stopping;
 }
 
+/* A change of the limit ends the pause, which may be long under a low one. */
 static void sleep_until(struct restore_service *service, int64_t until_ms)
 {
     LOCK_GUARD(&service->lock);
-    while (!service->stopping &&
-           clock_cond_wait(&service->stopped, &service->lock, until_ms)) {
+    uint64_t limit = service->limit.bytes;
+
+    while (!service->stopping && service->limit.bytes == limit &&
+           clock_cond_wait(&service->changed, &service->lock, until_ms)) {
     }
 }
 
@@ -304,6 +307,7 @@ static void drain(struct restore *restore)
         finish_oldest(restore);
     }
     sleep_until(restore->service, restore->resume_ms);
+    restore->resume_ms = 0;
 }
 
 static int sync_blocks(struct restore *restore)
@@ -575,7 +579,10 @@ int restore_service_set_map(struct restore_service *service,
     int rc = block_client_set_map(service->client, map);
 
     (void)pthread_mutex_lock(&service->lock);
-    service->limit.bytes = map->repair_bytes_per_s;
+    if (service->limit.bytes != map->repair_bytes_per_s) {
+        service->limit.bytes = map->repair_bytes_per_s;
+        (void)pthread_cond_broadcast(&service->changed);
+    }
     (void)pthread_mutex_unlock(&service->lock);
     if (rc == 0) {
         write_outage_allow_narrowing(service->objio,
@@ -601,7 +608,7 @@ int restore_service_new(const struct restore_options *options,
     service->meter.total = rebuild_meter_load(options->store);
     (void)pthread_mutex_init(&service->stream_lock, NULL);
     (void)pthread_mutex_init(&service->lock, NULL);
-    clock_cond_init(&service->stopped);
+    clock_cond_init(&service->changed);
     rc = make_objio(service);
     if (rc == 0) {
         rc = thread_pool_new_shared("repair-check", 1, &service->checks);
@@ -644,7 +651,7 @@ void restore_service_stop(struct restore_service *service)
 {
     LOCK_GUARD(&service->lock);
     service->stopping = true;
-    (void)pthread_cond_broadcast(&service->stopped);
+    (void)pthread_cond_broadcast(&service->changed);
 }
 
 void restore_service_free(struct restore_service *service)
@@ -656,7 +663,7 @@ void restore_service_free(struct restore_service *service)
     thread_pool_free(service->restores);
     objio_free(service->objio);
     block_client_free(service->client);
-    (void)pthread_cond_destroy(&service->stopped);
+    (void)pthread_cond_destroy(&service->changed);
     (void)pthread_mutex_destroy(&service->stream_lock);
     (void)pthread_mutex_destroy(&service->lock);
     cluster_map_unref(service->options.map);
