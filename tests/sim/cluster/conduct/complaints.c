@@ -7,6 +7,7 @@
 #include "tests/sim/cluster/conduct/calm.h"
 #include "tests/sim/cluster/net/transport.h"
 #include "tests/sim/cluster/run/report.h"
+#include "tests/sim/cluster/server/server.h"
 
 #define MOVES_PER_SHARD 10u
 
@@ -50,11 +51,20 @@ void complaints_check_log(const char *line)
     }
 }
 
+/* `gabion server` gives the port of a removed node to a new one, which refuses
+ * the Raft streams that are meant for its predecessor. */
+static bool may_be_misdirected(const struct message *reply)
+{
+    return strcmp(reply->method, "/gabion.Raft/Messages") == 0 &&
+           server_is_chosen();
+}
+
 void complaints_check_reply(const struct message *reply)
 {
     int error = message_error(reply);
 
-    if (reply->status == GRPC_STATUS_INVALID_ARGUMENT) {
+    if (reply->status == GRPC_STATUS_INVALID_ARGUMENT &&
+        !may_be_misdirected(reply)) {
         sim_fail("invalid request", "%s: %.*s", reply->method,
                  (int)GRPC_SLICE_LENGTH(reply->details),
                  GRPC_SLICE_START_PTR(reply->details));
