@@ -37,6 +37,8 @@ struct trial {
     unsigned failed;                /* by the trial */
 };
 
+static int64_t move_delay_ns;
+
 /* ---------------------------------------------------------------- isolation */
 
 static bool is_no_node(const struct process *process)
@@ -209,6 +211,8 @@ static bool ask_status(struct trial *trial, struct promise *ret_promise)
     const struct claimed_class *class = &claim->classes[index];
 
     trial->witness = "status";
+    /* "Healthy" promises more than the metadata may let a trial destroy. */
+    sim_census_free(verdict_check(&trial->claim));
     if (!await_margin(trial)) {
         return false;
     }
@@ -313,6 +317,10 @@ static bool obtain_promise(struct trial *trial, struct promise *ret_promise)
     if (kind == 0) {
         return ask_removal(trial, ret_promise);
     }
+    /* A run has so little data that any repair_limit moves it in one batch. */
+    if (kind > 1 && !rng_one_in(&trial->rng, 4)) {
+        move_delay_ns = rng_scale(&trial->rng, SECOND, 2 * PATIENCE_NS);
+    }
     if (!rng_one_in(&trial->rng, 4)) {
         begin_change(trial);
     }
@@ -356,6 +364,11 @@ static const char *run(void *context)
     }
     free(problem);
     return "excused";
+}
+
+int64_t trial_move_delay_ns(void)
+{
+    return move_delay_ns;
 }
 
 void trial_hold(struct rng *rng)

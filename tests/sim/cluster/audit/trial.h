@@ -10,3 +10,6 @@ void trials_start(int64_t end_ns);
 
 /* Hold one now. */
 void trial_hold(struct rng *rng);
+
+/* How long a node waits before it stores a block that is moved or rebuilt. */
+int64_t trial_move_delay_ns(void);

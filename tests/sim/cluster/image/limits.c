@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/token_bucket.h"
+#include "storaged/block/deleted_objects.h"
 #include "storaged/block/direct_buf.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/row_cache.h"
@@ -21,6 +22,8 @@
 #include "storaged/raft/raft_group.h"
 #include "storaged/raft/raft_node.h"
 #include "storaged/sql/page_cache.h"
+#include "tests/sim/cluster/audit/trial.h"
+#include "tests/sim/cluster/os/process.h"
 #include "tests/sim/cluster/run/seed.h"
 
 #define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
@@ -405,4 +408,18 @@ void __wrap_token_bucket_take(struct token_bucket *token_bucket,
 
     weighted.bytes *= cost->ops == 0 ? chosen(REPAIR_WEIGHT, 1) : 1;
     __real_token_bucket_take(token_bucket, rates, &weighted, now_ns);
+}
+
+WRAP(block_store_put_unless_deleted);
+
+int __wrap_block_store_put_unless_deleted(struct block_store *store,
+                                          uint64_t generation,
+                                          const struct block_key *key,
+                                          const struct block_payload *payload)
+{
+    if (trial_move_delay_ns() > 0) {
+        thread_sleep(trial_move_delay_ns());
+    }
+    return __real_block_store_put_unless_deleted(store, generation, key,
+                                                 payload);
 }
