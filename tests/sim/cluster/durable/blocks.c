@@ -223,6 +223,7 @@ static bool is_kept_block(struct stored_record *record,
            record_was_kept(record);
 }
 
+/* A damaged copy may be given up at any time. */
 void promise_superseded(const struct store *store,
                         uint64_t segment,
                         uint32_t from,
@@ -239,7 +240,8 @@ void promise_superseded(const struct store *store,
             r->superseded = promise_mark();
         }
         if (is_kept_block(r, from, end) && awaits_successor(r) &&
-            !was_full(found) && record_deletion(r) == DELETION_NONE) {
+            !was_full(found) && !found->file->was_damaged &&
+            record_deletion(r) == DELETION_NONE) {
             fail("not durable: moved block", r->name,
                  "loses its old place in the index");
         }
