@@ -174,12 +174,27 @@ static struct group_step remove_rest(const struct group_view *view,
     return is_listed(shard, view->self) ? none : hand_over(view, shard);
 }
 
+/* Clients call only the replicas that the map lists. */
+static struct group_step give_way(const struct group_view *view,
+                                  const struct cluster_shard *shard)
+{
+    struct group_step next =
+        is_listed(shard, view->self) ? none : hand_over(view, shard);
+
+    return next.kind != GROUP_STEP_NONE && is_listed(shard, next.member.id)
+               ? next
+               : none;
+}
+
 struct group_step group_step_next(const struct group_view *view,
                                   const struct cluster_shard *shard)
 {
-    struct group_step next = remove_lost(view, shard);
+    struct group_step next = give_way(view, shard);
 
     assert(cluster_shard_has_ids(shard));
+    if (next.kind == GROUP_STEP_NONE) {
+        next = remove_lost(view, shard);
+    }
     if (next.kind == GROUP_STEP_NONE) {
         next = add(view, shard);
     }

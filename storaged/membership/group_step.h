@@ -2,6 +2,7 @@
  * in the cluster map. It is a pure function of the leader's view, so a new
  * leader continues from the group's current state.
  *
+ * A leader that is not listed first hands over to one that is.
  * Additions precede removals, so that the group never has fewer voters than
  * necessary. The exceptions are replicas that are lost anyway: one whose node
  * has another, listed replica (its disk was wiped), and unresponsive ones.
