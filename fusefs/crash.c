@@ -1,6 +1,7 @@
 /* What a successor does with the ledger of a crashed client before it loads it
  * (docs/design/handover.md): it decides whether to continue from it, and which
  * of the kernel's requests to repeat. */
+#include <assert.h>
 #include <errno.h>
 #include <linux/fuse.h>
 #include <poll.h>
@@ -103,9 +104,18 @@ static void fail_request(const struct mount *mount,
 
 static void fail_requests(const struct mount *mount, int rc)
 {
-    for (size_t i = 0; i < mount->saved->n_request; i++) {
-        fail_request(mount, header_of(mount->saved, i), rc);
+    Gabion__SavedMount *saved = mount->saved;
+    size_t n = 0;
+
+    for (size_t i = 0; i < saved->n_request; i++) {
+        bool stays = is_release(header_of(saved, i));
+
+        fail_request(mount, header_of(saved, i), rc);
+        if (stays) {
+            saved->request[n++] = saved->request[i];
+        }
     }
+    saved->n_request = n;
 }
 
 /* The crash may have come between a reply and the end of its record. Repeating
@@ -182,6 +192,7 @@ void crash_refuse_requests(struct mount *mount, int64_t duration_ms)
     struct fuse_in_header *header = malloc(size);
     int64_t end_ms = clock_mono_ms() + duration_ms;
 
+    assert(mount->saved->damage != NULL);
     fail_requests(mount, -ENOTCONN);
     (void)fcntl(device.fd, F_SETFL, O_NONBLOCK);
     while (header != NULL && duration_ms > 0 &&
@@ -203,17 +214,18 @@ void crash_refuse_requests(struct mount *mount, int64_t duration_ms)
 static int give_up_changes(struct mount *mount, const char *reason)
 {
     Gabion__SavedMount *saved = mount->saved;
+    struct ledger *old = mount->ledger;
 
     saved->damage = SAVED_NEW(&mount->inherited, saved_damage);
     saved->damage->reason = arena_strdup(&mount->inherited, reason);
     fs_drop_changes(&mount->inherited, saved);
-    ledger_close(mount->ledger);
-    mount->ledger = NULL;
+    mount->ledger = NULL; /* nothing is erased in it */
     if (channel_resend(device_of(mount)) != 0) {
         fail_requests(mount, -EIO);
         mount->ops.has_unknown_requests = true;
     }
     saved->n_request = 0;
+    ledger_close(old);
     succession_close_fd(mount->succession, SUCCESSION_LEDGER);
     return succession_new_file(mount->succession, SUCCESSION_LEDGER);
 }
@@ -243,6 +255,7 @@ int crash_open_ledger(struct mount *mount)
         return give_up_changes(
             mount, "each successor has failed to load its unsaved changes");
     }
+    ledger_trim(mount->ledger);
     if (ledger_n_faults(mount->ledger) >= FAULTS_TO_FAIL_REQUESTS) {
         log_error("the calls in progress fail, because they may have caused "
                   "the last crashes calls=%zu",
@@ -266,4 +279,15 @@ void crash_prepare_load(struct mount *mount)
     drop_ended_requests(mount);
     fs_recover_calls(mount->ledger, saved, is_repeated);
     fs_recover(&mount->inherited, saved);
+}
+
+/* Only an error that may not pass counts as this process's fault. */
+_Noreturn void crash_leave_to_next(int rc, const struct errmsg *msg)
+{
+    log_error("cannot continue the mount error=\"%s\"", msg->text);
+    if (rc == -ESTALE || rc == -ENOMEM || rc == -EAGAIN || rc == -EMFILE ||
+        rc == -ENFILE || rc == -ETIMEDOUT || rc == -EHOSTUNREACH) {
+        (void)raise(SIGKILL);
+    }
+    abort();
 }

@@ -36,6 +36,7 @@ static void block_signals(void)
     (void)sigaddset(&set, SIGUSR2);
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
     (void)sigaction(SIGPIPE, &ignore, NULL);
+    (void)sigaction(SIGXFSZ, &ignore, NULL); /* the log may reach `ulimit -f` */
     /* An inherited SIG_IGN would discard the status of children. */
     (void)sigaction(SIGCHLD, &(struct sigaction){ .sa_handler = SIG_DFL },
                     NULL);

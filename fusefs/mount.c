@@ -696,6 +696,21 @@ static int begin(struct mount *mount, struct errmsg *msg)
                                            : attach(mount, msg);
 }
 
+static int start(struct mount *mount, struct errmsg *msg)
+{
+    int rc = mount_signals_start(mount);
+
+    if (rc != 0) {
+        errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
+        return rc;
+    }
+    rc = begin(mount, msg);
+    if (rc != 0) {
+        mount_signals_stop(mount);
+    }
+    return rc;
+}
+
 /* After an error, threads of the client may still use the ledger. */
 static int disconnect(struct mount *mount)
 {
@@ -732,15 +747,13 @@ int mount_run(const struct options *options,
                            .daemon = daemon,
                            .lock = PTHREAD_MUTEX_INITIALIZER };
     struct errmsg msg = { "" };
-    int rc = mount_signals_start(&mount);
+    int rc = start(&mount, &msg);
 
-    if (rc != 0) {
-        errmsg_set(&msg, "cannot start a thread: %s", err_text(rc));
-        return fail(&mount, &msg);
+    if (rc != 0 && mount_follows_crash(&mount) &&
+        (mount.saved == NULL || mount.saved->damage == NULL)) {
+        crash_leave_to_next(rc, &msg);
     }
-    rc = begin(&mount, &msg);
     if (rc != 0) {
-        mount_signals_stop(&mount);
         return fail(&mount, &msg);
     }
     if (succession->is_successor) {

@@ -132,8 +132,12 @@ MUST_CHECK int crash_open_ledger(struct mount *mount);
 /* If the filesystem is gone, have the process save its changes and exit. */
 void crash_stop_if_unmounted(const struct mount *mount);
 
-/* Fail all requests with ENOTCONN for a while, between attempts to connect. */
+/* Fail all requests with ENOTCONN for a while, between attempts to connect.
+ * Only for a mount that has given up its changes, and so accepts no data. */
 void crash_refuse_requests(struct mount *mount, int64_t duration_ms);
+
+/* Crash too, because the mount and its changes would end with an exit. */
+_Noreturn void crash_leave_to_next(int rc, const struct errmsg *msg);
 
 /* Complete `saved` for ops_load(). */
 void crash_prepare_load(struct mount *mount);

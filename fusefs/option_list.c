@@ -196,7 +196,7 @@ static const struct setting conf_rows[] = {
         "shard of a new directory: its parent's unless that is much larger or "
         "busier than the others; 'spread' always spreads the top three levels"),
     SETTING_NUMBER("cache_size", client.cache_size, setting_size,
-        32 << 20, UINT64_MAX, "256M",
+        CLIENT_CACHE_SIZE_MIN, UINT64_MAX, "256M",
         "memory for file data"),
     SETTING_NUMBER("writeback_time", client.writeback_ms, setting_time,
         100, MINUTE_MS, "1s",

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
@@ -10,12 +11,15 @@
 #include <stdlib.h>
 #include <sys/auxv.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/fd_io.h"
 #include "fusefs/options.h"
+
+#include "client/ledger/ledger.h"
 
 /* Earlier releases refuse this option, and so never mount a second time. */
 #define OPTION "--take-over="
@@ -177,8 +181,44 @@ void succession_close_fd(struct succession *succession,
     }
 }
 
+/* Whether a memfd can grow to this size. RLIMIT_FSIZE applies to it. */
+static bool allow_size(size_t size)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_FSIZE, &limit) != 0 || limit.rlim_cur >= size) {
+        return true;
+    }
+    limit.rlim_cur = size;
+    return setrlimit(RLIMIT_FSIZE, &limit) == 0;
+}
+
+/* Anonymous memory is no file that grows. Only root gets a descriptor of it.
+ * Returns that, or -1. */
+static int open_anonymous(size_t size)
+{
+    char *bytes = mmap(NULL, size, PROT_READ | PROT_WRITE,
+                       MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    char path[80];
+    int fd;
+
+    if (bytes == MAP_FAILED) {
+        return -1;
+    }
+    (void)snprintf(path, sizeof path,
+                   "/proc/self/map_files/%" PRIxPTR "-%" PRIxPTR,
+                   (uintptr_t)bytes, (uintptr_t)bytes + size);
+    fd = open(path, O_RDWR | O_CLOEXEC);
+    (void)munmap(bytes, size);
+    return fd;
+}
+
 int succession_new_file(struct succession *succession, enum succession_fd which)
 {
+    if (which == SUCCESSION_LEDGER && !allow_size(ledger_capacity())) {
+        succession->fds[which] = open_anonymous(ledger_capacity());
+        return succession->fds[which] >= 0 ? 0 : -EFBIG;
+    }
     succession->fds[which] = memfd_create("gabion", MFD_CLOEXEC);
     return succession->fds[which] >= 0 ? 0 : -errno;
 }

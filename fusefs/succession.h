@@ -41,7 +41,8 @@ MUST_CHECK int succession_init(struct succession *succession,
 void succession_close_fd(struct succession *succession,
                          enum succession_fd which);
 
-/* Create a memfd as this descriptor. Errors: those of memfd_create(2) */
+/* Create shared memory as this descriptor.
+ * Errors: -EFBIG `ulimit -f` allows no ledger; those of memfd_create(2) */
 MUST_CHECK int succession_new_file(struct succession *succession,
                                    enum succession_fd which);
 

@@ -40,6 +40,12 @@ int takeover_prepare(struct mount *mount)
                                        &mount->inherited);
     } else if (mount->options->respawn) {
         rc = succession_new_file(succession, SUCCESSION_LEDGER);
+        if (rc == -EFBIG) {
+            log_warn(
+                "respawn has no effect, because its shared memory would "
+                "exceed the limit on the size of files; raise 'ulimit -f'");
+            rc = 0;
+        }
     }
     if (rc == 0 && mount->ledger == NULL &&
         succession->fds[SUCCESSION_LEDGER] >= 0) {
@@ -80,6 +86,7 @@ void takeover_configure(struct mount *mount, struct client_config *config)
     if (saved->nodes != NULL) {
         add_seeds(saved->nodes, &mount->succession->arena, config);
     }
+    config->predecessor = saved;
     config->session = saved->session != NULL ? saved->session->number : 0;
     config->read_only = config->read_only || saved->damage != NULL;
     /* client.conf may have gained `sync`, with which leases could not even be
@@ -229,18 +236,6 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
 
 /* -------------------------------------------------------------------- crash */
 
-/* The mount would end with an exit, so this process crashes too. Only an error
- * that may not pass counts as its fault. */
-static _Noreturn void leave_to_next(int rc, const struct errmsg *msg)
-{
-    log_error("cannot continue the mount error=\"%s\"", msg->text);
-    if (rc == -ESTALE || rc == -ENOMEM || rc == -ETIMEDOUT ||
-        rc == -EHOSTUNREACH) {
-        (void)raise(SIGKILL);
-    }
-    abort();
-}
-
 static void take_from_crashed(struct mount *mount, struct errmsg *msg)
 {
     struct client *client = mount->ops.client;
@@ -262,7 +257,7 @@ static void take_from_crashed(struct mount *mount, struct errmsg *msg)
         rc = respawn_announce(mount->succession, getpid());
     }
     if (rc != 0) {
-        leave_to_next(rc, msg);
+        crash_leave_to_next(rc, msg);
     }
     (void)pthread_mutex_lock(&mount->lock);
     resume(mount, saved);

@@ -97,6 +97,7 @@ static int begin_state(struct upgrade *upgrade)
     int rc = succession_new_file(&upgrade->next, SUCCESSION_STATE);
 
     saved.nodes = fs_list_nodes(ops->client, &arena);
+    saved.identity = fs_save_identity(ops->client, &arena);
     saved.damage = ops_save_damage(ops, &arena);
     if (rc == 0) {
         rc = succession_write(upgrade->next.fds[SUCCESSION_STATE], &saved.base);

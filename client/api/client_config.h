@@ -8,6 +8,8 @@
 
 #include "client/ledger/handover_marks.h"
 
+#define CLIENT_CACHE_SIZE_MIN ((uint64_t)32 << 20)
+
 /* When a read updates the inode's access time: see mount(8). */
 enum option_atime {
     ATIME_RELATIVE, /* relatime */
@@ -63,7 +65,10 @@ struct client_config {
     bool whole_files_only;
     /* For client/api/fs_handover.h. */
     struct ledger *ledger; /* borrowed; NULL: nothing outlives a crash */
-    uint64_t session;      /* of a crashed process, which must not be closed */
-    uint64_t cluster;      /* the id that the cluster must have; 0: any */
+    /* Borrowed during fs_connect(); may be NULL. What an earlier process of the
+     * mount has left. After a crash, fs_connect() needs no node and no file. */
+    const struct Gabion__SavedMount *predecessor;
+    uint64_t session; /* of a crashed process, which must not be closed */
+    uint64_t cluster; /* the id that the cluster must have; 0: any */
     uint64_t root; /* of `subdir`, which may have been renamed; 0: look it up */
 } REBUILT;

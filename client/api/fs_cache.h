@@ -3,9 +3,9 @@
  * without a cache needs it only to read and append.
  *
  * Invalidating a page may wait for a read or write of it, so no calling thread
- * waits for an invalidation (client/inode/inode_pages.h). A function that needs
- * current pages takes a callback instead. That runs before the function returns
- * if no page is stale, and otherwise on another thread. Thread-safe. */
+ * waits for that without a limit (client/inode/inode_pages.h). Most functions
+ * that need current pages take a callback. That runs before the function
+ * returns if no page is stale, and otherwise on another thread. Thread-safe. */
 #pragma once
 
 #include "client/api/fs.h"
@@ -16,9 +16,16 @@ struct fs_cache_hooks {
     /* Drop the inode's cached attributes, without waiting for any request.
      * Errors: -ENOENT the cache does not have the inode */
     int (*invalidate_attr)(void *context, uint64_t ino);
-    /* Write back and drop the pages of a file from `offset` on, or the listing
-     * of a directory. Also drop the attributes. May block. */
-    void (*invalidate_data)(void *context, uint64_t ino, uint64_t offset);
+    /* Write back and drop the pages of these bytes of a file, or the listing of
+     * a directory. A `length` of 0 means all from `offset` on. Also drop the
+     * attributes. May block. */
+    void (*invalidate_data)(void *context,
+                            uint64_t ino,
+                            uint64_t offset,
+                            uint64_t length);
+    /* Raise the file's size, if it is smaller. Also drop the attributes. May
+     * block. */
+    void (*raise_size)(void *context, uint64_t ino, uint64_t size);
     /* Drop the references to the inodes that are not in use, without waiting
      * for any request. Errors: any, if that is not supported */
     int (*prune)(void *context, const uint64_t *inos, size_t n);
@@ -128,14 +135,19 @@ struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir);
  * directory of snapshots in place of ".". */
 void fs_cache_show_snapdir(struct fs_dir *dir);
 
-/* fs_getattr() before a read from the cache: `done` is called once stale pages
- * are gone. `attr` is NULL after an error. */
+/* fs_getattr() before `thread` reads from the cache or seeks: `done` is called
+ * once stale pages are gone, and the cache has the size. `attr` is NULL after
+ * an error. */
 typedef void fs_attr_cb(void *context, int rc, const struct fs_attr *attr);
-void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context);
+void fs_cache_getattr(struct fs_file *file,
+                      uint32_t thread,
+                      system_call_probe *probe,
+                      fs_attr_cb *done,
+                      void *context);
 
 /* fs_getattr() for any other purpose, which may be to rewind a directory:
- * `done` is called once a stale listing is gone, or the pages of a mapped file
- * have been written back. */
+ * `done` is called once a stale listing is gone, the cache has the size of an
+ * open file, or the pages of a mapped file have been written back. */
 void fs_cache_stat(struct client *client,
                    uint32_t thread,
                    uint64_t ino,

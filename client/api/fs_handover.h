@@ -48,6 +48,10 @@ int fs_session_fd(const struct client *client);
 /* The addresses that a successor tries beside the configured ones. */
 Gabion__SavedNodes *fs_list_nodes(struct client *client, struct arena *arena);
 
+/* For a successor that cannot read the identity file. NULL: there is none. */
+Gabion__SavedIdentity *fs_save_identity(struct client *client,
+                                        struct arena *arena);
+
 /* Set what the successors need for their client_config. */
 void fs_describe_origin(const struct client *client,
                         Gabion__MountOrigin *origin);

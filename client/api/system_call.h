@@ -1,4 +1,4 @@
-/* The system call for which the kernel looks up a name. */
+/* The system call for which the kernel sends a request. */
 #pragma once
 
 #include <stdint.h>
@@ -8,6 +8,7 @@ enum system_call_kind {
     SYSTEM_CALL_RENAME,
     SYSTEM_CALL_CREATE, /* mkdir, mknod, symlink, link, bind; not open */
     SYSTEM_CALL_SYNC,   /* sync(2), but not syncfs(2) */
+    SYSTEM_CALL_SEEK,
     SYSTEM_CALL_OTHER,
 };
 

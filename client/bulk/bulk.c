@@ -99,8 +99,10 @@ int bulk_reader_open(struct bulk_reader *reader, struct cluster_map *map)
     int rc = meta_client_new(&config, &reader->meta);
 
     return rc != 0 ? rc
-                   : map_watch_new(reader->rpc, map, reader->identity,
-                                   follow_map, reader->meta, &reader->watch);
+                   : map_watch_new(
+                         reader->rpc, map,
+                         (struct identity_origin){ .path = reader->identity },
+                         follow_map, reader->meta, &reader->watch);
 }
 
 void bulk_reader_close(struct bulk_reader *reader)

@@ -237,6 +237,12 @@ const struct expiry *map_watch_expiry(const struct map_watch *watch)
     return &watch->own.expiry;
 }
 
+Gabion__SavedIdentity *map_watch_save_identity(struct map_watch *watch,
+                                               struct arena *arena)
+{
+    return mount_identity_save(&watch->own, arena);
+}
+
 struct agreed_time *map_watch_time(const struct map_watch *watch)
 {
     return watch->time;
@@ -313,7 +319,7 @@ static int start_time(struct map_watch *watch)
 
 int map_watch_new(struct rpc_client *rpc,
                   struct cluster_map *map,
-                  const char *identity,
+                  struct identity_origin identity,
                   map_watch_follow follow,
                   void *context,
                   struct map_watch **ret_watch)
@@ -340,7 +346,7 @@ int map_watch_new(struct rpc_client *rpc,
     if (rc == 0) {
         rc = start_time(watch);
     }
-    if (rc == 0 && identity != NULL) {
+    if (rc == 0 && identity.path != NULL) {
         rc = worker_start(&watch->identity_worker, "identity", refresh_identity,
                           watch, 0);
     }

@@ -8,6 +8,8 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
+#include "client/cluster/mount_identity.h"
+
 struct agreed_time;
 struct expiry;
 struct map_watch;
@@ -17,15 +19,18 @@ struct map_watch;
 typedef int (*map_watch_follow)(void *context, struct cluster_map *newer);
 
 /* Start watching from `map`, and take a reference to it. All other arguments
- * are borrowed for the life of the watch. `identity` is the path of the
- * identity file that `rpc` uses, or NULL.
+ * are borrowed for the life of the watch. `identity` is that of `rpc`.
  * Errors: -ENOMEM; -EAGAIN no thread */
 MUST_CHECK int map_watch_new(struct rpc_client *rpc,
                              struct cluster_map *map,
-                             const char *identity,
+                             struct identity_origin identity,
                              map_watch_follow follow,
                              void *context,
                              struct map_watch **ret_watch);
+
+/* See mount_identity_save(). */
+Gabion__SavedIdentity *map_watch_save_identity(struct map_watch *watch,
+                                               struct arena *arena);
 
 /* Also query these addresses while no node replies, because all nodes may have
  * moved at once, as those of one machine do. They are copied. Thread-safe. */

@@ -1,20 +1,72 @@
 #include "client/cluster/mount_identity.h"
 
 #include <errno.h>
+#include <stdlib.h>
 
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
+
+int mount_identity_load(const char *path,
+                        const Gabion__SavedIdentity *inherited,
+                        bool avoids_file,
+                        struct identity **ret_identity,
+                        struct errmsg *msg)
+{
+    int rc = -ENOENT;
+
+    *ret_identity = NULL;
+    if (inherited == NULL) {
+        return path != NULL ? identity_load(path, ret_identity, msg) : 0;
+    }
+    if (!avoids_file && path != NULL) {
+        rc = identity_load(path, ret_identity, NULL);
+    }
+    return rc == 0 ? 0 : identity_restore(inherited->text, ret_identity, msg);
+}
+
+Gabion__SavedIdentity *mount_identity_save(struct mount_identity *own,
+                                           struct arena *arena)
+{
+    LOCK_GUARD(&own->lock);
+    char *text = own->identity != NULL ? identity_print(own->identity) : NULL;
+    Gabion__SavedIdentity *saved = NULL;
+
+    if (text != NULL) {
+        saved = SAVED_NEW(arena, saved_identity);
+        saved->text = text;
+        arena_defer(arena, free, text);
+    }
+    return saved;
+}
+
+static void record(struct mount_identity *own)
+{
+    struct arena arena = { 0 };
+    const Gabion__SavedIdentity *saved =
+        own->ledger != NULL ? mount_identity_save(own, &arena) : NULL;
+
+    if (saved != NULL) {
+        ledger_put(own->ledger, LEDGER_KEY(LEDGER_IDENTITY, 0, 0),
+                   &saved->base);
+    }
+    arena_close(&arena);
+}
 
 /* Authenticate with `identity` from now on, taking over the reference. */
 static void use_identity(struct mount_identity *own, struct identity *identity)
 {
-    bool is_first = own->identity == NULL;
+    bool is_new =
+        own->identity != NULL && !identity_is_same(own->identity, identity);
 
+    (void)pthread_mutex_lock(&own->lock);
     identity_unref(own->identity);
     own->identity = identity;
+    (void)pthread_mutex_unlock(&own->lock);
+    record(own);
     if (rpc_client_set_identity(own->renewal.rpc, identity) != 0) {
         log_warn("cannot apply the new identity, some connections still use "
                  "the old one");
-    } else if (!is_first) {
+    } else if (is_new) {
         log_info("identity reloaded");
     }
 }
@@ -69,22 +121,27 @@ static bool should_abort(void *context)
 }
 
 void mount_identity_init(struct mount_identity *own,
-                         const char *path,
+                         struct identity_origin origin,
                          struct rpc_client *rpc,
                          const struct worker *worker)
 {
     *own = (struct mount_identity){
-        .path = path,
+        .path = origin.path,
+        .ledger = origin.ledger,
+        .identity = identity_ref(origin.identity),
         .renewal = { .rpc = rpc,
                      .should_abort = should_abort,
                      .keep = keep,
                      .context = own },
         .worker = worker,
     };
+    (void)pthread_mutex_init(&own->lock, NULL);
+    record(own);
 }
 
 void mount_identity_close(struct mount_identity *own)
 {
+    (void)pthread_mutex_destroy(&own->lock);
     renewal_close(&own->renewal);
     identity_unref(own->identity);
 }

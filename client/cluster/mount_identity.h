@@ -8,11 +8,14 @@
 #include "common/thread/worker.h"
 #include "common/tls/expiry.h"
 
-#include "client/ledger/handover_marks.h"
+#include "client/ledger/ledger.h"
 
 struct mount_identity {
-    const char *path;            /* borrowed: the file */
-    struct identity *identity;   /* counted: current; initially NULL */
+    const char *path;      /* borrowed: the file */
+    struct ledger *ledger; /* borrowed; may be NULL */
+    /* Counted: the current one. Only this thread changes it, under the lock. */
+    struct identity *identity;
+    pthread_mutex_t lock;
     struct identity_stamp stamp; /* of the file at the last check */
     struct renewal renewal;
     /* Of the file, which the next mount needs. Any thread may read it. */
@@ -20,12 +23,32 @@ struct mount_identity {
     const struct worker *worker; /* borrowed: work ends when it is stopping */
 } REBUILT;
 
-/* Start with the identity in the file, which `rpc` already uses. All arguments
- * are borrowed; `path` may be NULL if it is never refreshed. */
+/* Where an identity comes from. All members are borrowed, and may be NULL. */
+struct identity_origin {
+    const char *path;
+    struct identity *identity; /* that `rpc` uses; NULL: the one in the file */
+    struct ledger *ledger;     /* gets each identity that is used */
+};
+
+/* Load the identity with which a client begins, or set NULL if `path` is NULL.
+ * `inherited` may be NULL. It is preferred if `avoids_file`, or if the file
+ * cannot be used. Errors, described in `msg`: those of identity_load() */
+MUST_CHECK int mount_identity_load(const char *path,
+                                   const Gabion__SavedIdentity *inherited,
+                                   bool avoids_file,
+                                   struct identity **ret_identity,
+                                   struct errmsg *msg);
+
+/* Start with the identity that `rpc` already uses. `rpc` and `worker` are
+ * borrowed. Without a path, it must never be refreshed. */
 void mount_identity_init(struct mount_identity *own,
-                         const char *path,
+                         struct identity_origin origin,
                          struct rpc_client *rpc,
                          const struct worker *worker);
+
+/* NULL if there is no identity. Any thread may call this. */
+Gabion__SavedIdentity *mount_identity_save(struct mount_identity *own,
+                                           struct arena *arena);
 
 void mount_identity_close(struct mount_identity *own);
 

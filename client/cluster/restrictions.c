@@ -7,35 +7,23 @@
 
 #include "client/meta/meta_client.h"
 
-/* Find this client's entry in the map; `*ret_own` is NULL if it has none. */
-static int find_own(const char *identity_path,
-                    const struct cluster_map *map,
-                    const struct cluster_client_entry **ret_own,
-                    struct errmsg *msg)
+/* This client's entry in the map, or NULL. */
+static const struct cluster_client_entry *find_own(
+    const struct identity *identity,
+    const struct cluster_map *map)
 {
-    struct identity *identity = NULL;
-    int rc = identity_path != NULL
-                 ? identity_load(identity_path, &identity, msg)
-                 : 0;
-
-    *ret_own = NULL;
-    if (rc == 0 && identity != NULL &&
-        identity_role(identity)->kind == ROLE_CLIENT) {
-        *ret_own = cluster_map_client(map, identity_role(identity)->id);
-    }
-    identity_unref(identity);
-    return rc;
+    return identity != NULL && identity_role(identity)->kind == ROLE_CLIENT
+               ? cluster_map_client(map, identity_role(identity)->id)
+               : NULL;
 }
 
-struct cluster_limits restrictions_limits(const struct client_config *settings,
+struct cluster_limits restrictions_limits(const struct identity *identity,
                                           const struct cluster_map *map)
 {
-    const struct cluster_client_entry *client = NULL;
-    int rc =
-        map->has_limited ? find_own(settings->identity, map, &client, NULL) : 0;
+    const struct cluster_client_entry *client = find_own(identity, map);
 
-    return rc == 0 && client != NULL ? client->limits
-                                     : (struct cluster_limits){ .ops = 0 };
+    return client != NULL ? client->limits
+                          : (struct cluster_limits){ .ops = 0 };
 }
 
 /* The part of `way` after the prefix `path`, or NULL if it lies outside `path`.
@@ -62,18 +50,18 @@ static unsigned count_names(const char *path)
 }
 
 int restrictions_find(const struct client_config *settings,
+                      const struct identity *identity,
                       const struct cluster_map *map,
                       struct restrictions *ret_restrictions,
                       struct errmsg *msg)
 {
-    const struct cluster_client_entry *client;
+    const struct cluster_client_entry *client = find_own(identity, map);
     const struct cluster_restrictions *own;
-    int rc = find_own(settings->identity, map, &client, msg);
 
     *ret_restrictions = (struct restrictions){ .ino = FILESYSTEM_ROOT,
                                                .rest = settings->subdir };
-    if (rc != 0 || client == NULL || client->confines.number == 0) {
-        return rc;
+    if (client == NULL || client->confines.number == 0) {
+        return 0;
     }
     own = &client->confines;
     ret_restrictions->is_read_only = own->is_read_only;

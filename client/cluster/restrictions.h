@@ -8,6 +8,7 @@
 
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
+#include "common/tls/identity.h"
 
 #include "client/api/client_config.h"
 
@@ -19,13 +20,15 @@ struct restrictions {
     Gabion__Squash squash; /* see cluster/meta/root_only.h */
 };
 
-/* Look up the mount's identity in the map. Errors, described in `msg`: -EACCES
- * the client may not mount the requested directory; those of identity_load() */
+/* Look up the mount's identity, which may be NULL, in the map. Errors,
+ * described in `msg`: -EACCES the client may not mount the requested directory
+ */
 MUST_CHECK int restrictions_find(const struct client_config *settings,
+                                 const struct identity *identity,
                                  const struct cluster_map *map,
                                  struct restrictions *ret_restrictions,
                                  struct errmsg *msg);
 
 /* The per-second rate limits that the cluster sets for this client. */
-struct cluster_limits restrictions_limits(const struct client_config *settings,
+struct cluster_limits restrictions_limits(const struct identity *identity,
                                           const struct cluster_map *map);

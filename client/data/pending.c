@@ -42,7 +42,7 @@ void pending_discard(struct pending *pending)
 
 uint64_t pending_logged_bytes(const struct pending *pending)
 {
-    uint64_t bytes = 0;
+    uint64_t bytes = pending->inherited_size;
 
     for (size_t i = 0; i < pending->n_objects; i++) {
         bytes += log_object_size(pending->objects[i]);
@@ -113,7 +113,8 @@ static size_t small_capacity(const struct pending *pending)
 
 int pending_reserve_small(struct pending *pending,
                           struct write_memory *memory,
-                          size_t size)
+                          size_t size,
+                          bool force)
 {
     size_t room = SMALL_MIN;
     struct buf *buf;
@@ -125,7 +126,7 @@ int pending_reserve_small(struct pending *pending,
     while (room < size) {
         room *= 2;
     }
-    rc = write_memory_take_small(memory, room, &buf);
+    rc = write_memory_take_small(memory, room, force, &buf);
     if (rc == 0 && pending->small == NULL) {
         pending->small = source_new_buffer(buf);
         rc = pending->small != NULL ? 0 : -ENOMEM;
@@ -348,6 +349,7 @@ int pending_merge_older(struct pending *pending, struct pending *older)
     pending->is_exclusive = pending->is_exclusive || older->is_exclusive;
     pending->is_pinned = pending->is_pinned || older->is_pinned;
     pending->promised += older->promised;
+    pending->inherited_size += older->inherited_size;
     pending->n_losses = older->n_losses;
     pending_clear(older);
     return rc;

@@ -26,8 +26,11 @@ struct pending {
      * now. */
     struct log_object **objects REBUILT;
     size_t n_objects REBUILT; /* in use */
-    uint64_t end;             /* minimum file size; 0: no constraint */
-    bool sets_size;           /* truncated: the size is exactly `end` */
+    /* At most this many bytes of `map` are still in the ledger of a crashed
+     * process: see flush_inherited.c. */
+    uint64_t inherited_size REBUILT;
+    uint64_t end;   /* minimum file size; 0: no constraint */
+    bool sets_size; /* truncated: the size is exactly `end` */
     struct extent_map holes SAVED_AS(piece); /* where older data is removed */
     struct extent_map preallocated SAVED_AS(piece); /* by fallocate(2) */
     int64_t mtime_ns;    /* of the last write or later setattr; 0: unchanged */
@@ -48,7 +51,8 @@ void pending_clear(struct pending *pending);
  * flight. */
 void pending_discard(struct pending *pending);
 
-/* The total size of its objects, including bytes that were overwritten. */
+/* The total size of its objects and inherited bytes, including those that were
+ * overwritten. */
 uint64_t pending_logged_bytes(const struct pending *pending);
 
 /* log_object_pin() and log_object_retire() for all its objects. */
@@ -66,11 +70,12 @@ struct extent pending_inline_piece(const struct map_extent *mapped,
 /* Whether nodes may hold blocks of its objects. */
 bool pending_was_sent(const struct pending *pending);
 
-/* Give the small buffer room for `size` bytes.
- * Errors: those of write_memory_take_small() */
+/* Give the small buffer room for `size` bytes. `force`: as in
+ * write_memory_take(). Errors: those of write_memory_take_small() */
 MUST_CHECK int pending_reserve_small(struct pending *pending,
                                      struct write_memory *memory,
-                                     size_t size);
+                                     size_t size,
+                                     bool force);
 
 /* Write to the small buffer, which must have room. Errors: -ENOMEM */
 MUST_CHECK int pending_write_small(struct pending *pending,

@@ -27,17 +27,16 @@
 #define HUGE_PAGE_SIZE ((uintptr_t)2 << 20)
 
 struct write_memory {
-    pthread_mutex_t lock;        /* guards all below */
-    pthread_cond_t changed;      /* `changes` was incremented */
-    uint64_t limit;              /* bytes */
-    _Atomic uint64_t used;       /* bytes in buffers that live */
-    _Atomic uint64_t small_used; /* of those, in small files */
-    size_t stripe_size;          /* bytes of an ordinary stripe buffer */
-    _Atomic unsigned window;     /* stripes */
-    uint64_t streams_size;       /* see write_memory_add_stream() */
-    _Atomic unsigned n_unsent;   /* stripes queued or being stored */
-    _Atomic uint64_t changes;    /* see write_memory_changes() */
-    _Atomic bool ignores_limit;
+    pthread_mutex_t lock;             /* guards all below */
+    pthread_cond_t changed;           /* `changes` was incremented */
+    uint64_t limit;                   /* bytes */
+    _Atomic uint64_t used;            /* bytes in buffers that live */
+    _Atomic uint64_t small_used;      /* of those, in small files */
+    size_t stripe_size;               /* bytes of an ordinary stripe buffer */
+    _Atomic unsigned window;          /* stripes */
+    uint64_t streams_size;            /* see write_memory_add_stream() */
+    _Atomic unsigned n_unsent;        /* stripes queued or being stored */
+    _Atomic uint64_t changes;         /* see write_memory_changes() */
     bool making_room;                 /* a thread is freeing memory */
     size_t refs;                      /* buffers that live, and the owner */
     size_t free_size;                 /* bytes in free_list */
@@ -163,7 +162,7 @@ int write_memory_take(struct write_memory *memory,
     struct buf *buf;
 
     (void)pthread_mutex_lock(&memory->lock);
-    if (!force && !memory->ignores_limit && must_wait_locked(memory, size)) {
+    if (!force && must_wait_locked(memory, size)) {
         (void)pthread_mutex_unlock(&memory->lock);
         return -EAGAIN;
     }
@@ -203,21 +202,17 @@ static void small_released(struct buf *buf, void *context)
 
 int write_memory_take_small(struct write_memory *memory,
                             size_t size,
+                            bool force,
                             struct buf **ret_buf)
 {
     bool is_reserved = memory->small_used + size <= memory->limit / SMALL_SHARE;
-    int rc = write_memory_take(memory, size, is_reserved, ret_buf);
+    int rc = write_memory_take(memory, size, force || is_reserved, ret_buf);
 
     if (rc == 0) {
         memory->small_used += size;
         (*ret_buf)->on_free = small_released;
     }
     return rc;
-}
-
-void write_memory_ignore_limit(struct write_memory *memory, bool ignores)
-{
-    memory->ignores_limit = ignores;
 }
 
 bool write_memory_add_stream(struct write_memory *memory, size_t size)

@@ -38,10 +38,8 @@ MUST_CHECK int write_memory_take(struct write_memory *memory,
  * that cannot be stored do not keep it from getting memory. */
 MUST_CHECK int write_memory_take_small(struct write_memory *memory,
                                        size_t size,
+                                       bool force,
                                        struct buf **ret_buf);
-
-/* Have all allocations act as with `force`, or end that. */
-void write_memory_ignore_limit(struct write_memory *memory, bool ignores);
 
 /* Count a log that fills large stripe buffers of `size` bytes. Returns false if
  * such buffers could then take more than half of the limit while they fill. */

@@ -1,9 +1,11 @@
-/* The bytes of the saved pieces are written to new objects. A generation that
- * was being flushed becomes one that is in doubt, and file_resolve_held() takes
- * it from there. Nothing here changes the records of a file, so the next
+/* The bytes of the saved pieces stay in the ledger until a flush needs them
+ * (flush_inherited.c), so loading takes neither memory nor a node. A generation
+ * that was being flushed becomes one that is in doubt, and file_resolve_held()
+ * takes it from there. Nothing here changes the records of a file, so the next
  * process can start again if this one dies too. */
 #include "client/file/file_handover.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -26,24 +28,36 @@ struct loading {
 
 DEFINE_ORDER(by_position, Gabion__SavedPiece *, p, (*p)->ino, (*p)->index);
 
-/* `written` maps ranges of the file to the addresses of their bytes. */
-static int replay_piece(const Gabion__SavedPiece *piece,
-                        struct extent_map *written,
-                        struct pending *pending)
+static int replay_write(struct file *file, const Gabion__SavedPiece *piece)
 {
-    const struct map_extent extent = { .offset = piece->offset,
-                                       .length = piece->data.len,
-                                       .source_offset =
-                                           (uintptr_t)piece->data.data };
+    struct map_extent extent = {
+        .offset = piece->offset,
+        .length = piece->data.len,
+        .source = source_new_buffer(
+            ledger_lend(file_ledger(file),
+                        LEDGER_KEY(LEDGER_PIECES, piece->ino, piece->index)))
+    };
+    int rc = -ENOMEM;
+
+    if (extent.source != NULL) {
+        extent.source_offset =
+            (uint64_t)(piece->data.data - extent.source->buf->data);
+        assert(extent.source_offset + extent.length ==
+               extent.source->buf->size);
+        rc = extent_map_put(&file->active.map, &extent);
+    }
+    source_unref(extent.source);
+    return rc;
+}
+
+static int replay_cut(struct pending *pending, const Gabion__SavedPiece *piece)
+{
     int rc = 0;
 
-    if (extent.length > 0) {
-        return extent_map_put(written, &extent);
-    }
     if (piece->offset < piece->cut_end) {
         uint64_t length = piece->cut_end - piece->offset;
 
-        rc = extent_map_cut(written, piece->offset, length);
+        rc = extent_map_cut(&pending->map, piece->offset, length);
         rc = rc != 0 ? rc
                      : extent_map_cut(&pending->preallocated, piece->offset,
                                       length);
@@ -59,8 +73,7 @@ static int replay_piece(const Gabion__SavedPiece *piece,
 /* Replay the pieces from recorded.end up to `end`. */
 static int replay_pieces(const Gabion__SavedMount *saved,
                          struct file *file,
-                         uint64_t end,
-                         struct extent_map *written)
+                         uint64_t end)
 {
     int rc = 0;
 
@@ -70,8 +83,13 @@ static int replay_pieces(const Gabion__SavedMount *saved,
         Gabion__SavedPiece *const *piece =
             SEARCH(saved->piece, saved->n_piece, by_position, &key);
 
-        rc = piece != NULL ? replay_piece(*piece, written, &file->active)
-                           : -EBADMSG;
+        if (piece == NULL) {
+            return -EBADMSG;
+        }
+        file->recorded.active_size += (*piece)->data.len;
+        file->store->recorded_size += (*piece)->data.len;
+        rc = (*piece)->data.len > 0 ? replay_write(file, *piece)
+                                    : replay_cut(&file->active, *piece);
     }
     return rc;
 }
@@ -130,32 +148,46 @@ static void load_members(struct pending *pending,
     pending->promised = saved->promised;
 }
 
+/* The start of a small file is committed inline, from its small buffer. */
+static int fill_small_locked(struct file *file)
+{
+    struct pending *pending = &file->active;
+    struct map_extent extent;
+    uint64_t at = 0;
+    int rc = 0;
+
+    while (rc == 0 && at < FILE_INLINE_MAX &&
+           extent_map_find(&pending->map, at, &extent) &&
+           extent.offset < FILE_INLINE_MAX) {
+        struct buf *buf = buf_ref(extent.source->buf);
+
+        at = MIN(map_extent_end(&extent), FILE_INLINE_MAX);
+        rc = pending_reserve_small(pending, file->store->memory, at, true);
+        rc = rc != 0 ? rc
+                     : pending_write_small(pending, extent.offset,
+                                           buf->data + extent.source_offset,
+                                           at - extent.offset);
+        pending->inherited_size -= at - extent.offset;
+        buf_unref(buf);
+    }
+    return rc;
+}
+
 /* Fill `active`, whose pieces end at `end_piece`. */
 static int load_generation_locked(const struct loading *loading,
                                   struct file *file,
                                   const Gabion__SavedPending *saved,
                                   uint64_t end_piece)
 {
-    struct extent_map written = { .root = NULL };
-    int rc = replay_pieces(loading->saved, file, end_piece, &written);
+    int rc = replay_pieces(loading->saved, file, end_piece);
 
     load_members(&file->active, saved);
     file->promised += saved->promised;
     file->store->promised += saved->promised;
     session_load_promise(file->store->config.session, file->promise_shard,
                          saved->promised);
-    EXTENT_MAP_FOR_EACH (extent, &written) {
-        if (rc == 0) {
-            rc = file_write_again_locked(
-                file, extent.offset,
-                (const uint8_t *)(uintptr_t)extent.source_offset, extent.length,
-                saved->is_small);
-        }
-    }
-    file->recorded.active_size = written.bytes;
-    file->store->recorded_size += written.bytes;
-    extent_map_clear(&written);
-    return rc;
+    file->active.inherited_size = file->active.map.bytes;
+    return rc == 0 && saved->is_small ? fill_small_locked(file) : rc;
 }
 
 /* A commit that has no record was not sent. */
@@ -302,11 +334,9 @@ static int load_files(const struct loading *loading, struct arena *arena)
         files[i] = saved->file[i];
     }
     SORT(files, saved->n_file, by_age);
-    write_memory_ignore_limit(loading->store->memory, true);
     for (size_t i = 0; rc == 0 && i < saved->n_file; i++) {
         rc = load_file(loading, files[i]);
     }
-    write_memory_ignore_limit(loading->store->memory, false);
     return rc;
 }
 

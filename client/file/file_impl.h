@@ -200,17 +200,6 @@ void file_set_late_locked(struct file *file);
  * data, the data becomes late (W3). */
 void file_left_behind_locked(struct file *file);
 
-/* ------------------------------------------------------------- file_write.c */
-
-/* Add bytes of a crashed process to `active`, and change nothing else. If
- * `is_small`, the start of the file goes to the small buffer. Errors: those of
- * stripe_log_reserve() */
-MUST_CHECK int file_write_again_locked(struct file *file,
-                                       uint64_t offset,
-                                       const uint8_t *data,
-                                       size_t length,
-                                       bool is_small);
-
 /* ------------------------------------------------------------ file_record.c */
 
 static inline struct ledger *file_ledger(const struct file *file)

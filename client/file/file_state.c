@@ -316,6 +316,7 @@ static bool choose_inline_locked(enum flush_how how, struct file *file)
     size_t length;
 
     if ((!is_synced && how != HOW_DEFER) || file->flushing.n_objects != 1 ||
+        file->flushing.inherited_size > 0 ||
         !log_object_is_short(file->flushing.objects[0], &data, &length) ||
         length > FILE_INLINE_WRITE_MAX) {
         return false;

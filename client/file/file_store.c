@@ -7,14 +7,13 @@
 #include "common/object/policy.h"
 #include "common/object/stripe.h"
 
+#include "client/api/client_config.h"
 #include "client/data/log_env.h"
 #include "client/file/file_handover.h"
 #include "client/file/file_memory.h"
 #include "client/file/file_writeback.h"
 #include "client/file/flush_batch.h"
 #include "client/ledger/ledger.h"
-
-#define CACHE_SIZE_MIN ((uint64_t)32 << 20)
 
 /* Default age at which dirty data is written back. */
 #define WRITEBACK_DEFAULT_MS 1000
@@ -243,6 +242,7 @@ static int init_parts(struct file_store *store)
     if (config->writeback_ms == 0) {
         config->writeback_ms = WRITEBACK_DEFAULT_MS;
     }
+    ledger_limit_spare(config->meta->ledger, config->cache_size / 4);
     env->objio = config->objio;
     env->meta = config->meta;
     env->outage = &store->outage;
@@ -299,7 +299,7 @@ int file_store_new(const struct file_store_config *config,
     struct file_store *store;
     int rc;
 
-    if (config->cache_size < CACHE_SIZE_MIN || config->policy.k == 0 ||
+    if (config->cache_size < CLIENT_CACHE_SIZE_MIN || config->policy.k == 0 ||
         config->policy.unit == 0) {
         return -EINVAL;
     }

@@ -112,7 +112,7 @@ static enum place choose_place(const struct file *file, uint64_t end)
 static int write_small(struct file *file, const struct request *request)
 {
     int rc = pending_reserve_small(&file->active, file->store->memory,
-                                   request->offset + request->length);
+                                   request->offset + request->length, false);
 
     assert(request->offset + request->length <= FILE_INLINE_MAX);
     return rc != 0 ? rc
@@ -386,46 +386,6 @@ int file_write(struct file *file,
         offset += request.length;
         source += request.length;
         length -= request.length;
-    }
-    return rc;
-}
-
-/* ------------------------------------------------------------ after a crash */
-
-static int append_again(struct file *file, const struct request *request)
-{
-    int rc = follow_policy(file, request->length);
-
-    rc = rc != 0 ? rc : stripe_log_reserve(&file->log, request->length);
-    if (rc == 0 && file_is_pinned_locked(file)) {
-        (void)log_object_pin(file->log.current);
-    }
-    return rc != 0
-               ? rc
-               : append(file, request->offset, request->data, request->length);
-}
-
-int file_write_again_locked(struct file *file,
-                            uint64_t offset,
-                            const uint8_t *data,
-                            size_t length,
-                            bool is_small)
-{
-    int rc = 0;
-
-    assert(file_is_dirty(file));
-    for (size_t at = 0; rc == 0 && at < length;) {
-        struct request request = { offset + at, MIN(length - at, PIECE_MAX),
-                                   data + at };
-
-        if (is_small && request.offset < FILE_INLINE_MAX) {
-            request.length =
-                MIN(request.length, FILE_INLINE_MAX - request.offset);
-            rc = write_small(file, &request);
-        } else {
-            rc = append_again(file, &request);
-        }
-        at += request.length;
     }
     return rc;
 }

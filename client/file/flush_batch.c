@@ -84,6 +84,16 @@ static void list_objects(struct flush *flush, struct flush_item *item)
     }
     item->is_dropped =
         !item->is_awaited && file_may_drop(item->file, flush->op_position);
+    if (pending->inherited_size > 0 && !item->is_dropped &&
+        flush->how != HOW_DEFER) {
+        int rc = flush_copy_inherited(flush, item);
+
+        item->is_inline = rc != 0 && item->is_pinned && flush->n_items == 1;
+        if (item->is_inline) {
+            return;
+        }
+        item->result = flush_result_of(rc);
+    }
     /* Only the holder of flush_lock changes `flushing`. */
     for (size_t i = 0; i < pending->n_objects && flush_item_is_ok(item); i++) {
         item->result =

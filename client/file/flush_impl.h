@@ -1,4 +1,4 @@
-/* Private to flush_batch.c, flush_store.c and flush_commit.c. */
+/* Private to the steps of flush_batch.c. */
 #pragma once
 
 #include "client/file/flush_batch.h"
@@ -42,6 +42,11 @@ struct flush_object *flush_object_of(struct flush *flush,
 
 /* Whether an object has the pool of its file. */
 bool flush_is_in_pool(const struct flush_object *object);
+
+/* Give the item's inherited bytes objects. Errors, after which some have them:
+ * those of log_object_new(), log_object_wait() and log_object_shed() */
+MUST_CHECK int flush_copy_inherited(struct flush *flush,
+                                    struct flush_item *item);
 
 /* Store the objects, and sync them. Items for which that fails
  * get an error, or are marked to go inline. */

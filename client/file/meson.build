@@ -19,6 +19,7 @@ client_sources += files(
   'file_write.c',
   'flush_batch.c',
   'flush_commit.c',
+  'flush_inherited.c',
   'flush_list.c',
   'flush_outcome.c',
   'flush_store.c',

@@ -38,6 +38,33 @@
 #define LAYOUTS_PART   16u
 #define INSPECTED_PART 8u
 
+static int open_rpc(struct client *client, struct errmsg *msg)
+{
+    const Gabion__SavedMount *saved = client->config.predecessor;
+    int rc = mount_identity_load(
+        client->config.identity, saved != NULL ? saved->identity : NULL,
+        client_inheritance(client) != NULL, &client->identity, msg);
+
+    rc = rc != 0 ? rc : rpc_client_new(true, &client->rpc);
+    return rc != 0 ? rc
+                   : rpc_client_set_identity(client->rpc, client->identity);
+}
+
+static int load_map(struct client *client,
+                    const Gabion__SavedNodes *saved,
+                    struct errmsg *msg)
+{
+    struct arena arena = { 0 };
+    const Gabion__ClusterMap *map =
+        arena_unpack(&arena, &gabion__cluster_map__descriptor, saved->map.data,
+                     saved->map.len);
+    int rc =
+        map != NULL ? cluster_map_decode(map, &client->map, msg) : -EBADMSG;
+
+    arena_close(&arena);
+    return rc;
+}
+
 static int find_cluster(struct client *client, struct errmsg *msg)
 {
     const struct client_config *settings = &client->config;
@@ -50,10 +77,14 @@ static int find_cluster(struct client *client, struct errmsg *msg)
                            ? INT64_MAX
                            : clock_mono_ms() + wait_ms,
     };
-    int rc = cluster_client_new(settings->identity, &client->rpc, msg);
+    const Gabion__SavedMount *saved = client_inheritance(client);
+    int rc = open_rpc(client, msg);
 
-    return rc != 0
-               ? rc
+    if (rc != 0) {
+        return rc;
+    }
+    return saved != NULL
+               ? load_map(client, saved->nodes, msg)
                : cluster_client_get_map(client->rpc, &query, &client->map, msg);
 }
 
@@ -237,8 +268,8 @@ static int open_files(struct client *client)
 static int find_root(struct client *client, struct errmsg *msg)
 {
     struct restrictions restrictions;
-    int rc =
-        restrictions_find(&client->config, client->map, &restrictions, msg);
+    int rc = restrictions_find(&client->config, client->identity, client->map,
+                               &restrictions, msg);
     char *path = rc == 0 ? strdup(restrictions.rest) : NULL;
     char *rest = path;
     uint64_t ino = restrictions.ino;
@@ -272,6 +303,23 @@ static int find_root(struct client *client, struct errmsg *msg)
     client->root = ino;
     free(path);
     return rc != 0 ? rc : inode_get(client->inodes, ino, &client->root_inode);
+}
+
+static int load_root(struct client *client, const Gabion__SavedRoot *saved)
+{
+    int rc =
+        inode_get(client->inodes, client->config.root, &client->root_inode);
+
+    client->root = client->config.root;
+    client->root_depth = saved->depth;
+    client->is_read_only = saved->is_read_only;
+    client->squash = (Gabion__Squash)saved->squash;
+    client->is_squashed = client->squash != GABION__SQUASH__SQUASH_NONE;
+    client->snapshot_root = saved->snapshot_root;
+    if (rc == 0 && saved->attr != NULL) {
+        inode_load_attr(client->root_inode, saved->attr);
+    }
+    return rc != 0 ? rc : fs_snapshots_init(client, 0, NULL, NULL);
 }
 
 static int open_locks(struct client *client)
@@ -378,9 +426,12 @@ static int connect_all(struct client *client, struct errmsg *msg)
     if (rc == 0) {
         lease_renewer_set_session(client->renewer, client->session);
         mark_session(client);
-        rc = find_root(client, msg);
+        rc = client_inheritance(client) != NULL
+                 ? load_root(client, client->config.predecessor->root)
+                 : find_root(client, msg);
     }
     if (rc == 0) {
+        client_record_root(client);
         dir_placement_init(&client->placement, client->meta, client->session);
         rc = open_files(client);
     }
@@ -436,6 +487,7 @@ int fs_connect(const struct client_config *config,
     client->config = *config;
     (void)pthread_mutex_init(&client->known_root.lock, NULL);
     unsaved_init(&client->unsaved, config->ledger);
+    client->removals.ledger = config->ledger;
     client->is_interrupted = is_interrupted;
     /* The session's heartbeat thread uses the inode table. */
     rc = inode_table_new(config->attr_ms,
@@ -458,6 +510,7 @@ int fs_connect(const struct client_config *config,
         (void)fs_disconnect(client);
         return rc;
     }
+    client->config.predecessor = NULL;
     *ret_client = client;
     return 0;
 }
@@ -565,6 +618,7 @@ void fs_free(struct client *client)
     meta_client_free(client->meta);
     cluster_map_unref(client->map);
     rpc_client_free(client->rpc);
+    identity_unref(client->identity);
     lost_creates_free(client->lost_creates);
     rename_guard_free(client->renames);
     inspect_cache_free(client->inspected);

@@ -46,6 +46,7 @@ struct known_root {
     pthread_mutex_t lock; /* guards all below; no other is taken under it */
     struct fs_attr snapshot_attr;
     struct statvfs space;
+    int64_t recorded_ctime_ns; /* of the attributes in the ledger */
 } CACHED;
 
 /* All members are owned, and set for the lifetime of the client. */
@@ -53,6 +54,7 @@ struct client {
     struct client_config config REBUILT; /* its strings are borrowed */
     bool (*is_interrupted)(void);        /* see fs_connect(); may be NULL */
     struct fs_cache_hooks cache REBUILT; /* zeroed if the front end has none */
+    struct identity *identity REBUILT; /* counted: the first one; may be NULL */
     struct rpc_client *rpc REBUILT;
     struct cluster_map *map REBUILT; /* counted: the map at mount time */
     struct meta_client *meta REBUILT;
@@ -70,7 +72,7 @@ struct client {
     struct name_cache *names CACHED;
     struct thread_pool *listings REBUILT; /* fetches pages ahead */
     struct rename_guard *renames TRANSIENT;
-    struct removal_series removals HINT;
+    struct removal_series removals;
     struct lost_creates *lost_creates TRANSIENT;
     struct dir_placement placement HINT;
     struct inspect_queue inspections TRANSIENT;
@@ -94,10 +96,10 @@ struct client {
     uint64_t root REBUILT; /* inode number of the mounted directory */
     struct inode *root_inode REBUILT; /* counted: `root` is never looked up */
     struct known_root known_root CACHED;
-    unsigned root_depth CACHED;   /* depth of `root` in the filesystem */
-    bool is_read_only CACHED;     /* the cluster grants read-only access */
-    Gabion__Squash squash CACHED; /* what the nodes do with this client's ids */
-    bool is_squashed CACHED; /* root squash: see cluster/meta/root_only.h */
+    unsigned root_depth;      /* depth of `root` in the filesystem */
+    bool is_read_only;        /* the cluster grants read-only access */
+    Gabion__Squash squash;    /* what the nodes do with this client's ids */
+    bool is_squashed REBUILT; /* root squash: see cluster/meta/root_only.h */
     /* Atomic: the cluster's limit on this client's calls per second; 0:
      * unlimited. */
     uint32_t ops_max CACHED;
@@ -121,6 +123,22 @@ static inline bool client_has_leases(const struct client *client)
 {
     return client->config.leases && !client->config.sync_data;
 }
+
+/* During fs_connect(): the ledger of a crashed process, if the client can
+ * continue from it without asking a node. Otherwise NULL. */
+static inline const Gabion__SavedMount *client_inheritance(
+    const struct client *client)
+{
+    const Gabion__SavedMount *saved = client->config.predecessor;
+
+    return saved != NULL && saved->session != NULL && saved->root != NULL &&
+                   saved->nodes != NULL && saved->nodes->map.len > 0
+               ? saved
+               : NULL;
+}
+
+/* Enter the mounted directory in the ledger, if it has changed. */
+void client_record_root(struct client *client);
 
 /* Start following the map, and create the components that query the watch.
  * Errors: those of map_watch_new() */

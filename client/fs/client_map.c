@@ -4,13 +4,14 @@
 #include "common/object/policy.h"
 #include "common/object/write_outage.h"
 #include "common/object/write_quorum.h"
+#include "common/thread/lock_guard.h"
 
 #include "client/cluster/restrictions.h"
 #include "client/fs/fs_impl.h"
 
 static void apply_limits(struct client *client, const struct cluster_map *map)
 {
-    struct cluster_limits limits = restrictions_limits(&client->config, map);
+    struct cluster_limits limits = restrictions_limits(client->identity, map);
 
     __atomic_store_n(&client->ops_max, limits.ops, __ATOMIC_RELAXED);
     objio_set_throttled(client->objio, limits.ops != 0 || limits.bytes != 0);
@@ -98,14 +99,31 @@ Gabion__SavedNodes *client_list_nodes(const struct cluster_map *map,
     return saved;
 }
 
-/* A successor must not depend on the nodes that the mount command has named. */
-static void record_nodes(struct client *client, const struct cluster_map *map)
+/* A successor must not depend on any node. The map is recorded before it is
+ * used, so that no other record is newer. */
+static int record_map(struct client *client, const struct cluster_map *map)
 {
     struct arena arena = { 0 };
+    Gabion__SavedNodes *saved;
+    Gabion__ClusterMap *message;
 
+    if (client->config.ledger == NULL ||
+        __atomic_load_n(&client->has_lost_slots, __ATOMIC_RELAXED)) {
+        return 0;
+    }
+    message = cluster_map_encode(map);
+    if (message == NULL) {
+        return -ENOMEM;
+    }
+    saved = client_list_nodes(map, &arena);
+    saved->map.data =
+        arena_reserve(&arena, gabion__cluster_map__get_packed_size(message));
+    saved->map.len = gabion__cluster_map__pack(message, saved->map.data);
     ledger_put(client->config.ledger, LEDGER_KEY(LEDGER_NODES, 0, 0),
-               &client_list_nodes(map, &arena)->base);
+               &saved->base);
+    gabion__cluster_map__free_unpacked(message, NULL);
     arena_close(&arena);
+    return 0;
 }
 
 /* What writes do when nodes are full or down. */
@@ -128,6 +146,10 @@ static int follow_map(void *context, struct cluster_map *newer)
     int rc;
 
     check_restored(client, newer);
+    rc = record_map(client, newer);
+    if (rc != 0) {
+        return rc;
+    }
     if (newer->slots_version > meta_client_slots_version(client->meta)) {
         follow_slots(client, newer);
     }
@@ -140,7 +162,6 @@ static int follow_map(void *context, struct cluster_map *newer)
     if (rc == 0) {
         apply_limits(client, newer);
         follow_write_rules(client, newer);
-        record_nodes(client, newer);
         __atomic_store_n(&client->default_policy,
                          policy_pack(newer->policy.k, newer->policy.m),
                          __ATOMIC_RELAXED);
@@ -158,14 +179,18 @@ int client_watch_map(struct client *client)
                                         .timeout_ms = client->config.timeout_ms,
                                         .is_interrupted =
                                             client->is_interrupted };
+    const struct identity_origin identity = { client->config.identity,
+                                              client->identity,
+                                              client->config.ledger };
     int rc;
 
     apply_limits(client, client->map);
     follow_write_rules(client, client->map);
-    record_nodes(client, client->map);
     note_draining(client, client->map);
-    rc = map_watch_new(client->rpc, client->map, client->config.identity,
-                       follow_map, client, &client->watch);
+    rc = record_map(client, client->map);
+    rc = rc != 0 ? rc
+                 : map_watch_new(client->rpc, client->map, identity, follow_map,
+                                 client, &client->watch);
     if (rc == 0) {
         map_watch_set_seeds(client->watch, client->config.seeds,
                             client->config.n_seeds);

@@ -474,6 +474,8 @@ int client_open_session(struct client *client, struct errmsg *msg)
         .open_deadline_ms = client->config.repeats_connect
                                 ? clock_mono_ms() + client->config.timeout_ms
                                 : 0,
+        .inherited_number =
+            client_inheritance(client) != NULL ? client->config.session : 0,
         .wants_grants = client_has_leases(client),
         .is_open = is_open,
         .is_referenced = is_referenced,

@@ -24,7 +24,7 @@
 #include "common/thread/worker.h"
 
 #include "client/fs/fs_impl.h"
-#include "client/inode/inode_pages.h"
+#include "client/inode/inode_size.h"
 #include "client/lock/lock_handover.h"
 
 /* A retained lock is released after this many ticks. Counting ticks instead of
@@ -432,7 +432,7 @@ static void end_request(struct fs_appends *appends,
                         struct append_request *request,
                         size_t size)
 {
-    inode_pages_appended(request->inode, request->offset + size);
+    inode_size_appended(request->inode, request->offset + size);
     LOCK_GUARD(&appends->mutex);
     LIST_REMOVE(request, link);
     (void)pthread_cond_broadcast(&appends->request_ended);

@@ -8,6 +8,7 @@
 
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/inode/inode_size.h"
 #include "client/inode/inode_stores.h"
 
 ino_t fs_st_ino(const struct client *client, uint64_t ino)
@@ -147,6 +148,7 @@ static bool overlay_pending(struct file *file, Gabion__Attr *attr)
     edit.ctime_ns = MAX(attr->ctime_ns, set.ctime_ns);
     edit.set = file_meta_encode_set(attr->ino, &set);
     inode_edit_apply(&edit, attr);
+    attr->data_version = data.data_version;
     attr->size = data.size;
     attr->allocated = data.allocated;
     attr->unwritten = data.unwritten;
@@ -184,6 +186,20 @@ void fs_attr_overlay(struct inode *inode, Gabion__Attr *attr)
     file_put(file);
 }
 
+Gabion__Attr fs_attr_last(struct inode *inode)
+{
+    Gabion__Attr attr = inode_last_attr(inode);
+
+    fs_attr_overlay(inode, &attr);
+    return attr;
+}
+
+bool fs_attr_is_in_cache(struct inode *inode, const Gabion__Attr *attr)
+{
+    (void)inode_size_require(inode, fs_attr_last(inode).size);
+    return inode_pages_check(inode, attr->data_version);
+}
+
 int fs_revalidate(struct client *client,
                   struct inode *inode,
                   bool waits_for_nodes,
@@ -208,6 +224,7 @@ void fs_fill_attr(const struct client *client,
 {
     struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
     int64_t read_ns = inode_info(inode).read_ns;
+    uint32_t stamp = inode_size_stamp(inode);
     Gabion__Attr latest = *attr;
 
     ret_attr->cache_ms = inode_export_attr(inode, &latest);
@@ -229,10 +246,14 @@ void fs_fill_attr(const struct client *client,
     }
     file_put(file);
     if (S_ISREG(latest.mode)) {
+        uint64_t size;
+
         inode_stores_protect_pages(inode, &latest, client->cache.device,
                                    fs_st_ino(client, latest.ino));
+        size = inode_size_export(inode, latest.size, stamp);
+        ret_attr->cache_ms = size == latest.size ? ret_attr->cache_ms : 0;
+        latest.size = size;
     }
-    inode_pages_export_size(inode, &latest);
     fs_fill_stat(&latest, &ret_attr->stat);
     ret_attr->birth_ns = latest.birth_ns;
     ret_attr->file_flags = latest.file_flags;

@@ -4,26 +4,33 @@
 #include <assert.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
 #include "client/inode/inode_pages.h"
+#include "client/inode/inode_size.h"
 #include "client/inode/inode_stores.h"
 
 /* The kernel may keep one inode per this many bytes of cache_size, which is
  * more than an inode takes here. */
 #define CACHE_PER_INODE 1024u
 
+/* An open waits this long for a refresh, which a stalled read can hold up. */
+#define OPEN_REFRESH_MS 5000
+
 /* ------------------------------------------------------------------- hooks */
 
 /* inode_pages_hooks.revalidate. A query would interrupt all other writers of
- * the file, for pages that may not even be mapped. */
+ * the file, for pages that may not even be mapped. This mount's own commits
+ * bring the size. */
 static int revalidate_or_drop(void *context, struct inode *inode)
 {
     struct client *client = context;
 
-    if (leases_is_divided(client->leases, inode_number(inode))) {
+    if (inode_pages_are_being_written(inode) &&
+        leases_is_divided(client->leases, inode_number(inode))) {
         inode_pages_mark_stale(inode, 0);
         return 0;
     }
@@ -44,6 +51,8 @@ int fs_cache_attach(struct client *client, const struct fs_cache_hooks *hooks)
 {
     const struct inode_pages_hooks pages = { .invalidate =
                                                  fs_cache_invalidate_data,
+                                             .raise_size = fs_cache_raise_size,
+                                             .describe = fs_attr_last,
                                              .revalidate = revalidate_or_drop,
                                              .context = client };
     int rc;
@@ -74,9 +83,8 @@ void fs_cache_detach(struct client *client)
 
 /* -------------------------------------------------------------------- open */
 
-/* A reader bypasses the cache if other clients keep changing the file. The
- * kernel ignores attributes that cross a write or an invalidation, and would
- * cut the read for which it has requested them at the old size.
+/* A reader bypasses the cache if other clients keep changing the file, because
+ * each read would need a refresh.
  *
  * An appender bypasses it because the kernel would cache the data at its own
  * idea of the end of the file, and split writes at page boundaries. Other
@@ -100,9 +108,13 @@ struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
     inode_stores_note_open(file->inode);
     file->has_cache = true;
     file->bypasses_cache = must_bypass(file, can_map_uncached);
-    inode_pages_open(file->inode, fs_is_read_write(file));
+    inode_pages_open(file->inode, file->flags);
     if ((file->flags & O_TRUNC) != 0) {
-        inode_pages_emptied(file->inode);
+        inode_size_emptied(file->inode);
+    } else if (!file->is_new &&
+               inode_size_require(file->inode,
+                                  fs_attr_last(file->inode).size)) {
+        inode_pages_await(file->inode, clock_mono_ms() + OPEN_REFRESH_MS);
     }
     /* Reads from the cache do not reach the client, so the open updates the
      * access time in their place. */
@@ -151,18 +163,21 @@ static void finish_getattr(const void *argument)
     result->done(result->context, 0, &attr);
 }
 
-static bool is_resized(const struct getattr_result *result)
+/* Only a reply or a READ can lower the kernel's size. A refresh would make the
+ * kernel discard the reply, and lseek(2) sends no READ. */
+static bool needs_smaller_size(struct inode *inode,
+                               uint32_t thread,
+                               system_call_probe *probe)
 {
-    Gabion__Attr attr = result->attr;
-
-    fs_attr_overlay(result->inode, &attr);
-    return inode_pages_are_resized(result->inode, &attr);
+    return inode_size_has_shrunk(inode, fs_attr_last(inode).size) &&
+           probe(thread).kind != SYSTEM_CALL_OTHER;
 }
 
-/* A change of size does not wait for an invalidation. The kernel drops its
- * pages when it sees the new size, whereas after an invalidation it would
- * ignore the attributes and keep the old size. */
-void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context)
+void fs_cache_getattr(struct fs_file *file,
+                      uint32_t thread,
+                      system_call_probe *probe,
+                      fs_attr_cb *done,
+                      void *context)
 {
     struct client *client = file->client;
     struct getattr_result result = {
@@ -182,8 +197,8 @@ void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context)
     rc = fs_revalidate(client, result.inode, true, &result.attr);
     if (rc != 0) {
         done(context, fs_stale_if_missing(rc), NULL);
-    } else if (inode_pages_check(result.inode, result.attr.data_version) ||
-               is_resized(&result)) {
+    } else if (fs_attr_is_in_cache(result.inode, &result.attr) ||
+               needs_smaller_size(result.inode, thread, probe)) {
         finish_getattr(&result);
     } else {
         inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
@@ -208,6 +223,45 @@ static bool must_write_mapped(const struct getattr_result *result,
            (attr.size > 0 && attr.allocated + attr.unwritten == 0);
 }
 
+/* A program may map or send as many bytes as stat(2) has shown. */
+static bool must_refresh(struct inode *inode, mode_t mode)
+{
+    return inode_info(inode).n_open > 0 &&
+           (S_ISDIR(mode) ||
+            inode_size_require(inode, fs_attr_last(inode).size));
+}
+
+/* Have a refresh write back the pages of mappings. Returns true if that is
+ * needed, but would lose what direct I/O is reading into them. */
+static bool mark_mapped(const struct getattr_result *result,
+                        uint32_t thread,
+                        bool *ret_must_wait)
+{
+    const struct client *client = result->client;
+
+    if (!must_write_mapped(result, thread)) {
+        return false;
+    }
+    if (inode_stores_may_be_direct(result->inode, client->cache.device,
+                                   fs_st_ino(client, result->attr.ino))) {
+        return true;
+    }
+    *ret_must_wait |= inode_pages_mark_mapped(result->inode);
+    return false;
+}
+
+static void finish_stat(struct getattr_result *result, uint32_t thread)
+{
+    bool must_wait = must_refresh(result->inode, result->attr.mode);
+
+    result->may_have_blocks = mark_mapped(result, thread, &must_wait);
+    if (must_wait) {
+        inode_pages_sync(result->inode, finish_getattr, result, sizeof *result);
+    } else {
+        finish_getattr(result);
+    }
+}
+
 void fs_cache_stat(struct client *client,
                    uint32_t thread,
                    uint64_t ino,
@@ -226,18 +280,8 @@ void fs_cache_stat(struct client *client,
         done(context, -ESTALE, NULL);
     } else if (rc != 0) {
         done(context, fs_stale_unless_directory(client, ino, rc), NULL);
-    } else if (S_ISDIR(result.attr.mode) &&
-               inode_info(result.inode).n_open > 0) {
-        inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
-    } else if (!must_write_mapped(&result, thread)) {
-        finish_getattr(&result);
-    } else if (inode_stores_may_be_direct(result.inode, client->cache.device,
-                                          fs_st_ino(client, ino))) {
-        result.may_have_blocks = true;
-        finish_getattr(&result);
     } else {
-        fs_cache_write_mapped(client, ino, finish_getattr, &result,
-                              sizeof result);
+        finish_stat(&result, thread);
     }
     inode_put(result.inode);
 }
@@ -245,8 +289,8 @@ void fs_cache_stat(struct client *client,
 /* ------------------------------------------------------------------- write */
 
 struct write_result {
-    const struct fs_file *appender; /* borrowed; NULL unless it is an append */
-    size_t size;
+    const struct fs_file *handle; /* borrowed */
+    struct fs_io io;
     fs_written_cb *done;
     void *context;
 };
@@ -255,10 +299,14 @@ static void finish_write(const void *argument)
 {
     const struct write_result *result = argument;
 
-    if (result->appender != NULL) {
-        fs_append_start_timeout(result->appender);
+    if (!result->io.is_writeback) {
+        inode_size_extended(result->handle->inode,
+                            result->io.offset + result->io.size);
     }
-    result->done(result->context, result->size);
+    if (result->io.is_append) {
+        fs_append_start_timeout(result->handle);
+    }
+    result->done(result->context, result->io.size);
 }
 
 /* Whether the file ends elsewhere than the cache expects after the append. */
@@ -344,6 +392,24 @@ static int keep_pages(const struct fs_caller *caller,
  * also applies to the pages that follow within this time. */
 #define FULL_MS 250
 
+#define CONTACT_PAUSE_MS 250
+
+/* The kernel gives up a page that cannot be written. A crashed process might
+ * still have buffered it, so its successor waits for as long as an outage
+ * lasts.
+ */
+static void await_first_contact(struct fs_file *handle)
+{
+    struct backoff backoff = backoff_until(INT64_MAX, CONTACT_PAUSE_MS);
+    int rc;
+
+    do {
+        rc = fs_check_handle(handle);
+    } while ((rc == -ETIMEDOUT || rc == -EHOSTUNREACH) &&
+             !handle->client->expects_disconnect &&
+             backoff_wait(&backoff) == 0);
+}
+
 static int write_back(const struct fs_caller *caller,
                       struct fs_file *handle,
                       const struct fs_io *io,
@@ -361,6 +427,7 @@ static int write_back(const struct fs_caller *caller,
     mapped_files_note_write(&client->mapped, client->inodes,
                             inode_number(handle->inode),
                             handle->is_new ? 1 : handle->data_version);
+    await_first_contact(handle);
     rc = fs_write_io(caller, handle, io, data);
     if (rc == -ENOSPC) {
         handle->full_until_ms = clock_mono_ms() + FULL_MS;
@@ -380,20 +447,21 @@ int fs_cache_write(const struct fs_caller *caller,
                    const void *data,
                    fs_written_cb *done)
 {
-    const struct write_result result = { io->is_append ? file : NULL, io->size,
-                                         done, caller->context };
-    int rc = io->is_writeback ? write_back(caller, file, io, data)
-                              : fs_write_io(caller, file, io, data);
+    const struct write_result result = { file, *io, done, caller->context };
+    int rc;
 
-    if (rc != 0) {
-        return rc;
-    }
-    if (!io->is_writeback) {
-        inode_pages_extended(file->inode, io->offset + io->size);
-    }
     if (io->is_cached && !io->is_writeback) {
         inode_pages_fill(file->inode, UINT64_MAX);
         inode_stores_note_thread(file->inode, (uint32_t)caller->pid);
+    }
+    rc = io->is_writeback ? write_back(caller, file, io, data)
+                          : fs_write_io(caller, file, io, data);
+    if (rc != 0) {
+        return rc;
+    }
+    inode_pages_note_write(file->inode);
+    if (!io->is_writeback) {
+        fs_cache_expect_growth(file->client, file->inode, io->offset);
     }
     if (io->is_append && has_other_end(file, io)) {
         inode_pages_mark_stale(file->inode, 0);

@@ -520,7 +520,7 @@ static void invalidate_if_changed_locked(const struct fs_dir *dir)
     if (dir->is_cached &&
         (!inode_pages_has_listing(dir->inode) ||
          !inode_is_untouched(dir->client->inodes, ino, dir->started))) {
-        fs_cache_invalidate_data(dir->client, ino, 0);
+        fs_cache_invalidate_data(dir->client, ino, 0, 0);
     }
 }
 

@@ -214,7 +214,7 @@ void fs_cache_cancel_open(struct fs_file *file)
     if ((file->flags & O_TRUNC) != 0) {
         fs_cache_miss_truncation(file->client, inode_number(file->inode));
     }
-    inode_pages_close(file->inode, fs_is_read_write(file));
+    inode_pages_close(file->inode, file->flags);
     fs_free_handle(file);
 }
 
@@ -347,7 +347,7 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
 
     expect_close(file, 0);
     if (file->has_cache) {
-        inode_pages_close(file->inode, fs_is_read_write(file));
+        inode_pages_close(file->inode, file->flags);
     }
     if (file->has_written_back) {
         mapped_files_note_close(&file->client->mapped, file->client->inodes,

@@ -1,5 +1,6 @@
 /* Calls back into the front end: to its cache, and about its callers. */
 #include "client/fs/fs_impl.h"
+#include "client/inode/inode_pages.h"
 
 void fs_cache_invalidate_attr(const struct client *client, uint64_t ino)
 {
@@ -8,12 +9,35 @@ void fs_cache_invalidate_attr(const struct client *client, uint64_t ino)
     }
 }
 
-void fs_cache_invalidate_data(void *context, uint64_t ino, uint64_t offset)
+void fs_cache_invalidate_data(void *context,
+                              uint64_t ino,
+                              uint64_t offset,
+                              uint64_t length)
 {
     const struct client *client = context;
 
     if (client->cache.invalidate_data != NULL) {
-        client->cache.invalidate_data(client->cache.context, ino, offset);
+        client->cache.invalidate_data(client->cache.context, ino, offset,
+                                      length);
+    }
+}
+
+void fs_cache_raise_size(void *context, uint64_t ino, uint64_t size)
+{
+    const struct client *client = context;
+
+    if (client->cache.raise_size != NULL) {
+        client->cache.raise_size(client->cache.context, ino, size);
+    }
+}
+
+void fs_cache_expect_growth(const struct client *client,
+                            struct inode *inode,
+                            uint64_t offset)
+{
+    if (inode_pages_end_before(inode, offset)) {
+        inode_pages_drop_last(
+            inode, leases_is_divided(client->leases, inode_number(inode)));
     }
 }
 

@@ -99,7 +99,17 @@ void fs_cache_invalidate_attr(const struct client *client, uint64_t ino);
 
 /* Invalidate its pages from `offset` on, or its listing of a directory.
  * `context` is the client. */
-void fs_cache_invalidate_data(void *context, uint64_t ino, uint64_t offset);
+void fs_cache_invalidate_data(void *context,
+                              uint64_t ino,
+                              uint64_t offset,
+                              uint64_t length);
+void fs_cache_raise_size(void *context, uint64_t ino, uint64_t size);
+
+/* The reply to the current request will raise the cache's size. It changes no
+ * bytes before `offset`. */
+void fs_cache_expect_growth(const struct client *client,
+                            struct inode *inode,
+                            uint64_t offset);
 
 /* ---------------------------------------------------------------- fs_attr.c */
 
@@ -151,6 +161,12 @@ MUST_CHECK int fs_attr_pending(struct client *client,
 
 /* Apply the inode's pending changes to `attr`. */
 void fs_attr_overlay(struct inode *inode, Gabion__Attr *attr);
+
+/* The last known attributes, with those changes. */
+Gabion__Attr fs_attr_last(struct inode *inode);
+
+/* Whether a front end's cache needs no refresh to agree with the attributes. */
+bool fs_attr_is_in_cache(struct inode *inode, const Gabion__Attr *attr);
 uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr);
 
 /* fs_attr_get(), and file_drop_overtaken() if the inode is a regular file. */
@@ -657,7 +673,8 @@ MUST_CHECK int fs_write_io(const struct fs_caller *caller,
 /* ------------------------------------------------ snapshot/snapshot_node.c */
 
 /* Set `client->snapshots`. If a snapshot is to be mounted, find `path` below
- * the directory `start` in it. Errors: those of snapshot_find_path() */
+ * the directory `start` in it. With a `path` of NULL, that is left to
+ * snapshot_node_recover_all(). Errors: those of snapshot_find_path() */
 MUST_CHECK int fs_snapshots_init(struct client *client,
                                  uint64_t start,
                                  const char *path,

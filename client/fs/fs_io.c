@@ -7,6 +7,7 @@
 
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/inode/inode_size.h"
 #include "client/quota/quotas.h"
 
 /* -------------------------------------------------------------------- read */
@@ -18,6 +19,7 @@ static int read_current(const struct fs_file *handle,
                         void *buffer,
                         struct read_view *view)
 {
+    uint32_t stamp = 0;
     Gabion__Attr attr;
     int rc =
         fs_stale_if_missing(fs_attr_get(handle->client, handle->inode, &attr));
@@ -28,8 +30,12 @@ static int read_current(const struct fs_file *handle,
     if (io->is_cached) {
         inode_pages_begin_read(handle->inode);
         inode_pages_fill(handle->inode, attr.data_version);
+        stamp = inode_size_stamp(handle->inode);
     }
     rc = file_read_view(handle->file, io->offset, io->size, buffer, view);
+    if (io->is_cached && rc == 0 && view->length < io->size) {
+        inode_size_end_read(handle->inode, io->offset + view->length, stamp);
+    }
     if (io->is_cached) {
         inode_pages_end_read(handle->inode);
     }
@@ -282,7 +288,8 @@ int fs_fallocate(const struct fs_caller *caller,
         rc = sync_if_mirrored(file, rc);
     }
     if (rc == 0 && (mode & FALLOC_FL_KEEP_SIZE) == 0) {
-        inode_pages_extended(file->inode, offset + length);
+        fs_cache_expect_growth(file->client, file->inode, offset + length);
+        inode_size_extended(file->inode, offset + length);
     }
     file_end_change(file->file);
     return rc;
@@ -374,7 +381,8 @@ int fs_copy_range(const struct fs_caller *caller,
                  : sync_if_mirrored(target, rc);
     }
     if (rc == 0 && *length > 0) {
-        inode_pages_extended(target->inode, target_offset + *length);
+        fs_cache_expect_growth(target->client, target->inode, target_offset);
+        inode_size_extended(target->inode, target_offset + *length);
     }
     quota_charge_end(&charge);
     file_end_change(target->file);

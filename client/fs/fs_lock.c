@@ -99,7 +99,7 @@ static void complete(const struct fs_caller *caller,
     if (view->attr.ino != 0) {
         client->refresh_until_ms = now_ms + PAGES_REFRESH_MS;
         fs_attr_update(inode, view->request_stamp, &view->attr, &attr);
-        (void)inode_pages_check(inode, view->attr.data_version);
+        (void)fs_attr_is_in_cache(inode, &view->attr);
     } else {
         fs_cache_check_pages(client, inode);
     }

@@ -10,11 +10,13 @@
 
 int fs_cache_revalidate(struct client *client, struct inode *inode)
 {
-    Gabion__Attr attr;
-    int rc = fs_attr_get(client, inode, &attr);
+    Gabion__Attr attr = GABION__ATTR__INIT;
+    int rc = inode_cover(inode) == INODE_COVERED
+                 ? 0
+                 : fs_attr_get(client, inode, &attr);
 
     if (rc == 0) {
-        (void)inode_pages_check(inode, attr.data_version);
+        (void)fs_attr_is_in_cache(inode, &attr);
     }
     return rc;
 }
@@ -22,7 +24,7 @@ int fs_cache_revalidate(struct client *client, struct inode *inode)
 /* After an error all pages go, and the next access reports it. */
 void fs_cache_check_pages(struct client *client, struct inode *inode)
 {
-    if (inode_pages_are_cached(inode) && inode_cover(inode) != INODE_COVERED &&
+    if (inode_pages_are_in_use(inode) &&
         fs_cache_revalidate(client, inode) != 0) {
         inode_pages_mark_stale(inode, 0);
     }
@@ -156,21 +158,14 @@ bool fs_cache_may_be_mapped(struct client *client, uint64_t ino)
 
 bool fs_cache_may_be_dirty(struct fs_file *file, uint64_t offset)
 {
-    Gabion__Attr attr;
-
-    if (!inode_stores_are_possible(file->inode)) {
-        return false;
-    }
-    attr = inode_last_attr(file->inode);
-    fs_attr_overlay(file->inode, &attr);
-    return offset < attr.size;
+    return inode_stores_are_possible(file->inode) &&
+           offset < fs_attr_last(file->inode).size;
 }
 
 bool fs_cache_may_be_filling(struct fs_file *file, uint64_t *ret_size)
 {
-    Gabion__Attr attr = inode_last_attr(file->inode);
+    Gabion__Attr attr = fs_attr_last(file->inode);
 
-    fs_attr_overlay(file->inode, &attr);
     *ret_size = attr.size;
     return inode_stores_may_be_direct(file->inode, file->client->cache.device,
                                       fs_st_ino(file->client, attr.ino));

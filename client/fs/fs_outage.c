@@ -11,6 +11,7 @@
 #include "client/api/fs_snapshot.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/ledger/ledger.h"
 
 /* How many files, and how many inodes of deferred ops, the log names. */
 #define NAMED_MAX 100u
@@ -200,6 +201,31 @@ static void reply_stat(const struct stat_result *result)
     }
 }
 
+void client_record_root(struct client *client)
+{
+    Gabion__SavedRoot saved = GABION__SAVED_ROOT__INIT;
+    struct known_root *known = &client->known_root;
+    Gabion__Attr attr;
+
+    if (client->config.ledger == NULL) {
+        return;
+    }
+    attr = inode_last_attr(client->root_inode);
+    attr.base.descriptor = &gabion__attr__descriptor; /* if it is unknown */
+    saved.depth = client->root_depth;
+    saved.is_read_only = client->is_read_only;
+    saved.squash = client->squash;
+    saved.snapshot_root = client->snapshot_root;
+    saved.attr = attr.mode != 0 ? &attr : NULL;
+    LOCK_GUARD(&known->lock);
+    if (attr.mode == 0 || client->snapshot_root != 0 ||
+        attr.ctime_ns != known->recorded_ctime_ns) {
+        known->recorded_ctime_ns = attr.ctime_ns;
+        ledger_put(client->config.ledger, LEDGER_KEY(LEDGER_ROOT, 0, 0),
+                   &saved.base);
+    }
+}
+
 /* The kernel requests the attributes of an open directory to revalidate its
  * listing, which must not be served without a lease. */
 static Gabion__Attr take_last_attr(struct inode *inode)
@@ -220,6 +246,8 @@ static int get_live_root(struct client *client, Gabion__Attr *ret_attr)
     if (rc != 0 && fs_outage_ends_wait()) {
         *ret_attr = take_last_attr(root);
         rc = 0;
+    } else if (rc == 0) {
+        client_record_root(client);
     }
     fetching = NULL;
     return rc;

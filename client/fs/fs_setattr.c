@@ -7,6 +7,7 @@
 
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
+#include "client/inode/inode_size.h"
 #include "client/quota/quotas.h"
 
 #define NS_PER_S INT64_C(1000000000)
@@ -308,6 +309,10 @@ int fs_setattr(const struct fs_caller *caller,
     }
     fs_change_end(file);
     quota_charge_end(&charge);
+    if (rc == 0 && (set->valid & FS_SET_SIZE) != 0) {
+        fs_cache_expect_growth(client, inode, set->size);
+        inode_size_extended(inode, set->size);
+    }
     if (rc == 0) {
         fs_fill_attr(client, inode, &attr, ATTR_INCIDENTAL, ret_attr);
     }

@@ -58,6 +58,12 @@ Gabion__SavedNodes *fs_list_nodes(struct client *client, struct arena *arena)
     return nodes;
 }
 
+Gabion__SavedIdentity *fs_save_identity(struct client *client,
+                                        struct arena *arena)
+{
+    return map_watch_save_identity(client->watch, arena);
+}
+
 int fs_session_fd(const struct client *client)
 {
     return session_marker_fd(client->mark);
@@ -193,6 +199,7 @@ int fs_save(struct client *client,
     lease_renewer_save(client->renewer, saved->session);
     lost_creates_end_all(client->lost_creates); /* no FORGET covers them */
     inode_table_save(client->inodes, arena, saved);
+    removal_series_save(&client->removals, arena, saved);
     snapshot_node_save_all(client, arena, saved);
     saved->n_lost_ino =
         unsaved_list_losses(&client->unsaved, arena, &saved->lost_ino);
@@ -261,7 +268,7 @@ static int load_file(struct client *client,
     file->bypasses_cache = saved->bypasses_cache;
     file->was_synced = saved->was_synced;
     file_set_policy(file->file, inode_name_origin(file->inode).policy);
-    inode_pages_open(file->inode, fs_is_read_write(file));
+    inode_pages_open(file->inode, file->flags);
     for (size_t i = 0; i < saved->n_scope; i++) {
         lock_scope_set(&file->scope, saved->scope[i],
                        file_store_writer(client->files, saved->scope_thread));
@@ -320,8 +327,11 @@ static int load_session(struct client *client,
     }
     client->report.message.id = saved->session->writer; /* its first session */
     rc = session_load(client->session, saved->session);
-    rc = rc != 0 ? rc
-                 : session_marker_share(client->mark, saved->session->number);
+    if (rc == 0 &&
+        session_marker_share(client->mark, saved->session->number) != 0) {
+        log_warn("cannot lock the record of the session, so a new mount on "
+                 "this machine may close it");
+    }
     if (rc != 0) {
         errmsg_set(msg, "cannot continue the session: %s",
                    rc == -EPERM ? "the identity is now that of another client"
@@ -405,6 +415,9 @@ int fs_load(struct client *client,
     }
     fs_record_session(client);
     leases_load_error_seq(client->leases, saved->error_seq);
+    for (size_t i = 0; i < saved->n_removals; i++) {
+        removal_series_load(&client->removals, saved->removals[i]);
+    }
     for (size_t i = 0; i < saved->n_lost_ino; i++) {
         unsaved_inherit_loss(&client->unsaved, saved->lost_ino[i]);
     }
@@ -419,6 +432,7 @@ int fs_load(struct client *client,
                    LEDGER_KEY(LEDGER_LEASES, saved->lease[i]->ino, 0),
                    &saved->lease[i]->base);
     }
+    client_record_root(client); /* that of a snapshot has its old id again */
     rc = rc != 0 ? rc : load_handles(client, saved, ret_handles);
     rc = rc != 0 ? rc : load_changes(client, saved);
     if (rc != 0) {
@@ -448,8 +462,7 @@ static void resume_cache(struct client *client, const Gabion__SavedMount *saved)
         struct inode *inode = inode_find(client->inodes, saved->handle[i]->ino);
 
         if (inode != NULL && !saved->handle[i]->is_directory) {
-            inode_pages_open(inode,
-                             false); /* for the scanner, which now runs */
+            inode_pages_watch(inode);
         }
         inode_put(inode);
     }

@@ -89,7 +89,7 @@ static void load_content_locked(struct inode *inode,
         inode->attr.is_shared = false;
     }
     pages->was_opened = saved->has_pages && !S_ISDIR(inode->attr.mode);
-    pages->is_cached = saved->has_pages;
+    pages->is_cached = pages->was_read = saved->has_pages;
     pages->cached_end = saved->has_pages ? UINT64_MAX : 0;
     pages->is_marked = saved->has_stale_pages;
     pages->version = saved->pages_version;
@@ -104,9 +104,12 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
     int64_t now_ms = clock_mono_ms();
 
     inode_outdate_attr_locked(inode);
-    inode->attr.mode = saved->mode;
+    inode->attr.mode = (saved->mode & ~S_IFMT) != 0 || inode->attr.mode == 0
+                           ? saved->mode
+                           : inode->attr.mode;
     inode->attr.allocated = saved->allocated;
     inode->pages.kernel_size = saved->kernel_size;
+    inode->pages.was_exported = true;
     if (saved->content != NULL && saved->content->is_moving) {
         inode->name.is_moving = true;
         inode->name.inherited_ms = now_ms;
@@ -150,6 +153,14 @@ int inode_load(struct inode_table *table, const Gabion__SavedInode *saved)
     inode->refs--;
     inode_release_and_unlock(inode, NULL);
     return 0;
+}
+
+void inode_load_attr(struct inode *inode, const Gabion__Attr *attr)
+{
+    LOCK_GUARD(&inode->table->lock);
+    assert(!inode_is_fresh_locked(inode));
+    inode->attr = attr_copy(attr);
+    inode->attr.is_shared = false;
 }
 
 int inode_load_creation(struct inode_table *table, uint64_t ino)

@@ -16,6 +16,9 @@ void inode_table_save(struct inode_table *table,
 MUST_CHECK int inode_load(struct inode_table *table,
                           const Gabion__SavedInode *saved);
 
+/* Set the last known attributes of an inode that has none. */
+void inode_load_attr(struct inode *inode, const Gabion__Attr *attr);
+
 /* An interrupted call may have created the inode, which the kernel does not
  * have yet. It counts as open until inode_end_creation(), so that no heartbeat
  * lets the shard free it. Errors: -ENOMEM */

@@ -44,13 +44,19 @@ struct inode_pages {
     LIST_ENTRY(inode) watched_link;         /* if is_watched */
     SLIST_ENTRY(inode) queued_link;         /* if is_queued */
     struct pages_waiter *waiters TRANSIENT; /* owned: for the next round */
-    uint64_t version;             /* if is_cached: of the data, or `owned` */
-    uint64_t marked_from REBUILT; /* an offset, if is_marked */
-    uint64_t cached_end REBUILT;  /* no page is cached from this offset on */
-    uint64_t kernel_size;         /* that the kernel has; UINT64_MAX: unknown */
-    uint64_t resized_version HINT; /* of the attributes that changed it */
-    uint64_t append_end;           /* see inode_pages_appended() */
+    uint64_t version;               /* if is_cached: of the data, or `owned` */
+    uint64_t marked_from REBUILT;   /* an offset, if is_marked */
+    uint64_t cached_end REBUILT;    /* no page is cached from this offset on */
+    uint64_t kernel_size;           /* see inode_size.c; UINT64_MAX: unknown */
+    uint64_t sure_size REBUILT;     /* likewise */
+    uint64_t raised_size TRANSIENT; /* if is_raising: it will be sure */
+    uint64_t scanned_version HINT;  /* the last whose size the scanner took */
+    uint64_t append_end;            /* see inode_size_appended() */
     int64_t retry_ms HINT;         /* no revalidation before; clock_mono_ms() */
+    int64_t polled_ms HINT;        /* the last revalidation by the scanner */
+    int64_t written_ms HINT;       /* see inode_pages_note_write() */
+    uint32_t n_awaited TRANSIENT;  /* jobs for which requests wait briefly */
+    uint32_t n_raises TRANSIENT;   /* see inode_size_stamp() */
     uint32_t n_read_write REBUILT; /* handles opened with O_RDWR */
     int32_t n_broken REBUILT;      /* see inode_pages_count_broken() */
     uint32_t n_reading TRANSIENT;  /* see inode_pages_begin_read() */
@@ -59,12 +65,18 @@ struct inode_pages {
     uint32_t kernel_rights HINT;   /* see inode_stores.c; 0: not known */
     struct inode_stores stores HINT;
     bool was_opened REBUILT;
-    bool is_cached; /* the kernel may have pages */
-    bool is_marked; /* some pages are stale, whatever the version */
+    bool was_exported REBUILT; /* the kernel has been given a size */
+    bool is_cached;            /* the kernel may have pages */
+    bool is_marked;            /* some pages are stale, whatever the version */
+    bool is_short REBUILT;     /* see inode_size_require() */
+    bool is_readable REBUILT;  /* a handle allows reading, or did */
+    bool was_read HINT;        /* a READ has filled some of the pages */
+    bool is_sizing TRANSIENT;  /* a refresh is dealing with `is_short` */
+    bool is_raising TRANSIENT; /* it has told the kernel, or is about to */
     bool is_watched REBUILT;
     bool is_queued TRANSIENT;
     bool is_invalidating TRANSIENT;
-    bool has_thread TRANSIENT; /* a thread invalidates and calls the waiters */
+    bool has_thread TRANSIENT; /* a thread refreshes and calls the waiters */
 };
 
 /* See inode_name.h. */
@@ -297,8 +309,17 @@ bool inode_is_owned_locked(const struct inode *inode);
  * any more, and it may come back from the trash. */
 void inode_disown_removed_locked(struct inode *inode);
 
-/* inode_pages.c -------------------------------------------------------------
+/* inode_size.c --------------------------------------------------------------
  */
+
+/* The pages are good for this size. */
+void inode_size_raise_locked(struct inode_pages *pages, uint64_t size);
+
+/* inode_pages.c and inode_refresh.c -----------------------------------------
+ */
+
+/* Wait until any refresh has made progress. Returns false at `until_ms`. */
+bool inode_pages_wait_locked(struct inode *inode, int64_t until_ms);
 
 bool inode_pages_are_valid_locked(const struct inode *inode);
 

@@ -4,18 +4,22 @@
  * The pages are stale when the inode has another version, unless a commit or
  * a truncation of this mount produced it. Size and mtime play no part.
  *
+ * One procedure corrects the kernel, for every way of reading. A *refresh*
+ * drops the stale pages, and then raises the kernel's size (inode_size.h). It
+ * precedes the reply to each request after which a program may read: an open, a
+ * lock, and a request for attributes.
+ *
+ * Mappings, splice(2) and its relatives send no such request. For their sake a
+ * scanner visits the files that are open for reading, revalidates those whose
+ * lease has ended, for whatever reason, and refreshes them.
+ *
  * The pages of a directory hold its listing, which is valid for as long as the
  * mount owns the directory. The kernel itself notices the mount's own changes.
  *
  * Invalidating a page waits for a READ or WRITE of it, and writes it back if it
  * is dirty. Those requests may wait for other mounts and for the lock retries.
- * So an invalidation runs in a thread of its own, with no lock held, and no
- * other thread of the mount waits for it: a request that needs current pages
- * leaves its reply to that thread (inode_pages_sync()).
- *
- * Mappings send no requests. For their sake a scanner visits the open files
- * that have pages, revalidates those whose lease has ended, for whatever
- * reason, and invalidates stale pages.
+ * So a refresh runs in a thread of its own, with no lock held. A request leaves
+ * its reply to that thread (inode_pages_sync()), or waits for a limited time.
  *
  * Thread-safe. */
 #pragma once
@@ -25,10 +29,18 @@
 /* Longer than the scanner takes to refresh mappings. */
 #define PAGES_REFRESH_MS 5000
 
-/* Both callbacks may block, and are called with no lock held. */
+/* The callbacks may block, and are called with no lock held. */
 struct inode_pages_hooks {
-    /* Drop the kernel's pages from `offset` on, and its attributes. */
-    void (*invalidate)(void *context, uint64_t ino, uint64_t offset);
+    /* Drop the kernel's pages of these bytes, and its attributes. A `length` of
+     * 0 means all from `offset` on. */
+    void (*invalidate)(void *context,
+                       uint64_t ino,
+                       uint64_t offset,
+                       uint64_t length);
+    /* Raise the kernel's size, and make it discard the replies on their way. */
+    void (*raise_size)(void *context, uint64_t ino, uint64_t size);
+    /* The last known attributes, with the pending changes. */
+    Gabion__Attr (*describe)(struct inode *inode);
     /* Refresh the inode's attributes from its shard. Errors: -ENOENT the inode
      * no longer exists; any other is retried. */
     int (*revalidate)(void *context, struct inode *inode);
@@ -49,10 +61,12 @@ void inode_pages_stop(struct inode_table *table);
  * allocated. No request may be in progress. NULL is allowed. */
 void inode_pages_join(struct inode_table *table);
 
-/* The kernel has opened the file, or releases it. `is_read_write`: the handle
- * allows a shared writable mapping. */
-void inode_pages_open(struct inode *inode, bool is_read_write);
-void inode_pages_close(struct inode *inode, bool is_read_write);
+/* The kernel has opened the file with these flags, or releases it. */
+void inode_pages_open(struct inode *inode, int flags);
+void inode_pages_close(struct inode *inode, int flags);
+
+/* Have the scanner visit a file that was opened before its start. */
+void inode_pages_watch(struct inode *inode);
 
 /* Change the number of handles whose reads must fail. While there are any, the
  * kernel caches no attributes, so that a GETATTR precedes each read. */
@@ -62,8 +76,12 @@ void inode_pages_count_broken(struct inode *inode, int change);
  * Unless `*ret_is_valid` is set, it must drop the one that it has. */
 bool inode_pages_open_listing(struct inode *inode, bool *ret_is_valid);
 
-/* Whether the kernel may have pages of the file. */
-bool inode_pages_are_cached(struct inode *inode);
+/* Whether a program may read the file without a request. */
+bool inode_pages_are_in_use(struct inode *inode);
+
+/* Note a write, and tell whether there has been one in the last second. */
+void inode_pages_note_write(struct inode *inode);
+bool inode_pages_are_being_written(struct inode *inode);
 
 /* Whether the kernel may still cache the listing. */
 bool inode_pages_has_listing(struct inode *inode);
@@ -82,8 +100,8 @@ void inode_pages_end_getattr(struct inode *inode);
  * UINT64_MAX: data that a program has written. */
 void inode_pages_fill(struct inode *inode, uint64_t data_version);
 
-/* The shard has reported `data_version`. Returns whether the pages are valid.
- */
+/* The shard has reported `data_version`. Returns whether the kernel needs no
+ * refresh. */
 bool inode_pages_check(struct inode *inode, uint64_t data_version);
 
 /* The pages from `offset` on are stale, whatever the data version is. */
@@ -108,29 +126,20 @@ MUST_CHECK int inode_pages_list_mapped(struct inode_table *table,
 size_t inode_pages_list_doubtful(const struct inode *except,
                                  uint64_t **ret_inos);
 
-/* The kernel is about to be given these attributes, which include the pending
- * changes. */
-void inode_pages_export_size(struct inode *inode, const Gabion__Attr *attr);
+/* Whether the kernel may have a last page with zeros that begin before
+ * `offset`.
+ */
+bool inode_pages_end_before(struct inode *inode, uint64_t offset);
 
-/* Whether these attributes, or earlier ones of the same data version, change
- * the size that the kernel has. It then drops its pages itself. `attr` must
- * include the pending changes. */
-bool inode_pages_are_resized(struct inode *inode, const Gabion__Attr *attr);
+/* Drop that page if other mounts may have appended to it. The request that the
+ * thread serves may have locked it, so the wait is limited. */
+void inode_pages_drop_last(struct inode *inode, bool has_other_writers);
 
-/* A request has succeeded after which the kernel raises its size to `end`, if
- * that is larger, without being given attributes. */
-void inode_pages_extended(struct inode *inode, uint64_t end);
+/* As inode_pages_sync(), but wait, at most until `until_ms`. */
+void inode_pages_await(struct inode *inode, int64_t until_ms);
 
-/* The kernel has truncated the file without being given attributes. */
-void inode_pages_emptied(struct inode *inode);
-
-/* The kernel has sent an append that it takes to end at `end`, which need not
- * be where the file ends. inode_info.append_end is the latest such offset, or
- * the size to which the kernel has seen the file shrink since. */
-void inode_pages_appended(struct inode *inode, uint64_t end);
-
-/* Call `done` once the pages that are stale now have been invalidated: at once
- * with `argument` if there are none, otherwise from another thread with a copy
+/* Call `done` after the refresh that the kernel needs now: at once
+ * with `argument` if it needs none, otherwise from another thread with a copy
  * of its `size` bytes. The inode stays referenced until `done` returns. Out of
  * memory, or after inode_pages_stop(), `done` is called at once. */
 void inode_pages_sync(struct inode *inode,

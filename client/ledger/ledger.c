@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/log.h"
@@ -24,6 +26,9 @@
 /* While free slots have more memory, the ledger takes none without returning as
  * much. Otherwise each size class would keep its own peak. */
 #define SPARE_SIZE_MAX ((size_t)64 << 20)
+
+/* The mapping takes this fraction of an address space that has a limit. */
+#define ADDRESS_PART 4u
 
 static _Noreturn void out_of_memory(void)
 {
@@ -86,7 +91,7 @@ static struct slot_entry *add_slot_locked(struct ledger *ledger,
     ledger->end += ledger_class_size(size_class);
     if (ledger->end > ledger->file_size) {
         ledger->file_size = roundup(ledger->end, GROWTH);
-        if (ledger->file_size > LEDGER_SIZE_MAX ||
+        if (ledger->file_size > ledger->capacity ||
             ftruncate(ledger->fd, (off_t)ledger->file_size) != 0) {
             out_of_memory();
         }
@@ -166,7 +171,7 @@ static struct slot_entry *take_slot(struct ledger *ledger, size_t size)
         ledger->spare_size -= spare_size;
         return entry;
     }
-    if (ledger->spare_size > SPARE_SIZE_MAX + spare_size) {
+    if (ledger->spare_size > ledger->spare_size_max + spare_size) {
         trim_locked(ledger, ledger->spare_size - spare_size);
     }
     entry = SLIST_FIRST(&ledger->trimmed[size_class]);
@@ -193,11 +198,26 @@ static void map_pages(struct slot_entry *entry, size_t size)
     }
 }
 
+static void reuse_if_free_locked(struct ledger *ledger,
+                                 struct slot_entry *entry)
+{
+    if (entry->state == SLOT_FREE && entry->n_lent == 0) {
+        SLIST_INSERT_HEAD(&ledger->free[entry->size_class], entry, next);
+        ledger->spare_size += spare_size_of(entry->size_class);
+    }
+}
+
 void ledger_free_locked(struct ledger *ledger, struct slot_entry *entry)
 {
     set_state(ledger, entry, SLOT_FREE);
-    SLIST_INSERT_HEAD(&ledger->free[entry->size_class], entry, next);
-    ledger->spare_size += spare_size_of(entry->size_class);
+    reuse_if_free_locked(ledger, entry);
+}
+
+void ledger_limit_spare(struct ledger *ledger, size_t size)
+{
+    if (ledger != NULL) {
+        ledger->spare_size_max = MIN(size, SPARE_SIZE_MAX);
+    }
 }
 
 void ledger_trim(struct ledger *ledger)
@@ -350,6 +370,38 @@ void ledger_erase(struct ledger *ledger, struct ledger_key key)
     ledger_erase_range(ledger, key, 1);
 }
 
+/* buf.on_free */
+static void take_back(struct buf *buf, void *context)
+{
+    struct slot_entry *entry = context;
+
+    buf->data = NULL;
+    LOCK_GUARD(&entry->lender->lock);
+    assert(entry->n_lent > 0);
+    entry->n_lent--;
+    reuse_if_free_locked(entry->lender, entry);
+}
+
+struct buf *ledger_lend(struct ledger *ledger, struct ledger_key key)
+{
+    const struct slot_label label = label_of(key, 0);
+    struct buf *buf = buf_new(0);
+    LOCK_GUARD(&ledger->lock);
+    struct slot_entry *entry = ledger_find_locked(ledger, &label);
+
+    assert(entry != NULL);
+    if (buf != NULL) {
+        entry->n_lent++;
+        entry->lender = ledger;
+        buf_free_data(buf->data);
+        buf->data = entry->buffer.bytes;
+        buf->size = entry->label.size;
+        buf->on_free = take_back;
+        buf->context = entry;
+    }
+    return buf;
+}
+
 /* ------------------------------------------------------------------ buffers */
 
 struct ledger_buffer *ledger_take_buffer(struct ledger *ledger, size_t size)
@@ -395,22 +447,40 @@ void ledger_set_faults(struct ledger *ledger, unsigned n)
     store(ledger, &ledger->header->n_faults, n);
 }
 
+size_t ledger_capacity(void)
+{
+    struct rlimit limit;
+
+    return getrlimit(RLIMIT_AS, &limit) == 0
+               ? MIN(limit.rlim_cur / ADDRESS_PART / GROWTH * GROWTH,
+                     LEDGER_SIZE_MAX)
+               : LEDGER_SIZE_MAX;
+}
+
 int ledger_map(int fd, struct ledger **ret_ledger)
 {
-    struct ledger *ledger = calloc(1, sizeof *ledger);
+    struct ledger *ledger;
+    struct stat file;
 
+    if (fstat(fd, &file) != 0) {
+        return -EBADF;
+    }
+    ledger = calloc(1, sizeof *ledger);
     if (ledger == NULL) {
         return -ENOMEM;
     }
+    ledger->file_size = MIN((size_t)file.st_size, LEDGER_SIZE_MAX);
+    ledger->capacity = MAX(ledger_capacity(), ledger->file_size);
     ledger->header =
-        mmap(NULL, LEDGER_SIZE_MAX, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+        mmap(NULL, ledger->capacity, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (ledger->header == MAP_FAILED) {
         free(ledger);
         return -ENOMEM;
     }
     /* A core dump would fill the holes. */
-    (void)madvise(ledger->header, LEDGER_SIZE_MAX, MADV_DONTDUMP);
+    (void)madvise(ledger->header, ledger->capacity, MADV_DONTDUMP);
     ledger->fd = fd;
+    ledger->spare_size_max = SPARE_SIZE_MAX;
     (void)pthread_mutex_init(&ledger->lock, NULL);
     *ret_ledger = ledger;
     return 0;
@@ -418,12 +488,15 @@ int ledger_map(int fd, struct ledger **ret_ledger)
 
 int ledger_create(int fd, struct ledger **ret_ledger)
 {
-    int rc = ftruncate(fd, GROWTH) == 0 ? ledger_map(fd, ret_ledger) : -ENOMEM;
+    struct stat file;
+    int rc = fstat(fd, &file) == 0 &&
+                     (file.st_size > 0 || ftruncate(fd, GROWTH) == 0)
+                 ? ledger_map(fd, ret_ledger)
+                 : -ENOMEM;
 
     if (rc == 0) {
         struct ledger *ledger = *ret_ledger;
 
-        ledger->file_size = GROWTH;
         ledger->end = sizeof *ledger->header;
         ledger->header->magic = LEDGER_MAGIC;
         store(ledger, &ledger->header->end, ledger->end);
@@ -460,6 +533,6 @@ void ledger_close(struct ledger *ledger)
     }
     free_entries(&ledger->inherited);
     (void)pthread_mutex_destroy(&ledger->lock);
-    (void)munmap(ledger->header, LEDGER_SIZE_MAX);
+    (void)munmap(ledger->header, ledger->capacity);
     free(ledger);
 }

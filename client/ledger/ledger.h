@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/buf.h"
 #include "common/err.h"
 
 #include "client/ledger/handover_marks.h"
@@ -38,6 +39,9 @@ enum ledger_table {
     LEDGER_DAMAGE = 21,
     LEDGER_SNAPSHOT_NODES = 24, /* id */
     LEDGER_ECHO = 26,
+    LEDGER_IDENTITY = 27,
+    LEDGER_ROOT = 28,
+    LEDGER_REMOVALS = 29, /* slot */
 };
 
 struct ledger_key {
@@ -58,8 +62,12 @@ struct ledger_record {
 
 struct ledger;
 
-/* Begin a ledger in an empty memfd; open and verify that of a dead process.
- * The caller keeps `fd` open. Errors: -ENOMEM; those of mmap(2) */
+/* The size that a ledger can reach in this process. */
+size_t ledger_capacity(void);
+
+/* Begin a ledger in shared memory that is empty or has only zeros; open and
+ * verify that of a dead process. The caller keeps `fd` open. Errors: -ENOMEM;
+ * those of mmap(2) */
 MUST_CHECK int ledger_create(int fd, struct ledger **ret_ledger);
 MUST_CHECK int ledger_open(int fd, struct ledger **ret_ledger);
 void ledger_close(struct ledger *ledger); /* NULL is allowed */
@@ -68,8 +76,14 @@ void ledger_close(struct ledger *ledger); /* NULL is allowed */
  * ledger has only its intact records, and may only be read and closed. */
 const char *ledger_damage(const struct ledger *ledger);
 
-/* Copy all records into a new message. Each table is sorted by key. */
+/* Copy all records into a new message. Each table is sorted by key. Requests,
+ * and the data of pieces, are not copied. They are valid until their records
+ * are replaced or erased. */
 Gabion__SavedMount *ledger_read(struct ledger *ledger, struct arena *arena);
+
+/* Lend the bytes of an existing record. They stay as they are until the buffer
+ * is freed, which must precede ledger_close(). NULL when out of memory. */
+struct buf *ledger_lend(struct ledger *ledger, struct ledger_key key);
 
 /* Store a message, replacing the record with this key. */
 void ledger_put(struct ledger *ledger,
@@ -90,6 +104,9 @@ void ledger_erase_range(struct ledger *ledger,
 
 /* Return the memory of erased records to the system. */
 void ledger_trim(struct ledger *ledger);
+
+/* Keep about this much of that memory for reuse. */
+void ledger_limit_spare(struct ledger *ledger, size_t size);
 
 /* Shared memory for a system call to fill. It has no checksum yet. */
 struct ledger_buffer {

@@ -79,7 +79,9 @@ struct slot_entry {
     SLIST_ENTRY(slot_entry) next;
     state_id state; /* enum slot_state; 0: it has none yet */
     unsigned size_class;
-    size_t n_mapped; /* bytes whose pages this process has written to */
+    unsigned n_lent;       /* while it is lent, it is in no list */
+    struct ledger *lender; /* borrowed */
+    size_t n_mapped;       /* bytes whose pages this process has written to */
 } REBUILT;
 
 SLIST_HEAD(slot_list, slot_entry);
@@ -88,7 +90,9 @@ struct ledger {
     int fd;                       /* borrowed */
     struct ledger_header *header; /* owned: the start of the mapping */
     const char *damage;           /* static; or NULL */
-    pthread_mutex_t lock;         /* guards all below */
+    size_t capacity;              /* of the mapping */
+    _Atomic size_t spare_size_max;
+    pthread_mutex_t lock; /* guards all below */
     size_t file_size;
     size_t end;
     uint64_t version;

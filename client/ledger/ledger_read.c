@@ -2,8 +2,8 @@
  * anywhere in it. */
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
-#include <sys/stat.h>
 
 #include "common/sorted.h"
 #include "common/thread/lock_guard.h"
@@ -107,11 +107,9 @@ static void verify(struct ledger *ledger)
 
 int ledger_open(int fd, struct ledger **ret_ledger)
 {
-    struct stat file;
-    int rc = fstat(fd, &file) == 0 ? ledger_map(fd, ret_ledger) : -EBADF;
+    int rc = ledger_map(fd, ret_ledger);
 
     if (rc == 0) {
-        (*ret_ledger)->file_size = MIN((size_t)file.st_size, LEDGER_SIZE_MAX);
         verify(*ret_ledger);
     }
     return rc;
@@ -148,6 +146,27 @@ DEFINE_ORDER(by_label,
              (*entry)->label.major,
              (*entry)->label.minor);
 
+/* Unpack a piece, but leave its data in the record, whose last field that is.
+ */
+static Gabion__SavedPiece *read_piece(uint8_t *bytes,
+                                      size_t size,
+                                      struct arena *arena)
+{
+    struct arena scratch = { 0 };
+    const Gabion__SavedPiece *copy =
+        arena_unpack(&scratch, &gabion__saved_piece__descriptor, bytes, size);
+    Gabion__SavedPiece *piece = NULL;
+
+    if (copy != NULL && copy->base.n_unknown_fields == 0 &&
+        (copy->data.len == 0 || copy->preallocated_end == 0)) {
+        piece = SAVED_NEW(arena, saved_piece);
+        *piece = *copy;
+        piece->data.data = bytes + size - copy->data.len;
+    }
+    arena_close(&scratch);
+    return piece;
+}
+
 /* Set element `index` of an array of the field's type. Returns whether the
  * record is valid. */
 static bool read_value(const struct slot_entry *entry,
@@ -156,7 +175,7 @@ static bool read_value(const struct slot_entry *entry,
                        void *values,
                        size_t index)
 {
-    const uint8_t *bytes = entry->buffer.bytes;
+    uint8_t *bytes = entry->buffer.bytes;
     size_t size = entry->label.size;
 
     switch (field->type) {
@@ -165,12 +184,13 @@ static bool read_value(const struct slot_entry *entry,
         return true;
     case PROTOBUF_C_TYPE_BYTES:
         ((ProtobufCBinaryData *)values)[index] =
-            (ProtobufCBinaryData){ size,
-                                   (uint8_t *)arena_copy(arena, bytes, size) };
+            (ProtobufCBinaryData){ size, bytes };
         return true;
     case PROTOBUF_C_TYPE_MESSAGE:
         ((void **)values)[index] =
-            arena_unpack(arena, field->descriptor, bytes, size);
+            field->id == LEDGER_PIECES
+                ? read_piece(bytes, size, arena)
+                : arena_unpack(arena, field->descriptor, bytes, size);
         return ((void **)values)[index] != NULL;
     default:
         return false;

@@ -720,24 +720,15 @@ static void describe_refusal(int rc, struct errmsg *msg)
     }
 }
 
-int session_open(const struct session_config *config,
-                 struct session **ret_session,
-                 struct errmsg *msg)
+static int open_new(struct session *session, struct errmsg *msg)
 {
     int64_t since_ms = clock_boot_ms();
-    struct session *session = calloc(1, sizeof *session);
     uint64_t number = 0;
-    int rc;
+    int rc = submit_open(session, NUMBERING_SHARD, 0,
+                         session->config.open_deadline_ms, &number);
 
-    if (session == NULL) {
-        return -ENOMEM;
-    }
-    init_session(session, config);
-    rc = submit_open(session, NUMBERING_SHARD, 0, config->open_deadline_ms,
-                     &number);
     if (rc != 0) {
         describe_refusal(rc, msg);
-        session_free(session);
         return rc;
     }
     session->writer = number;
@@ -747,6 +738,25 @@ int session_open(const struct session_config *config,
                       session, 0);
     if (rc != 0) {
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
+    }
+    return rc;
+}
+
+int session_open(const struct session_config *config,
+                 struct session **ret_session,
+                 struct errmsg *msg)
+{
+    struct session *session = calloc(1, sizeof *session);
+    int rc;
+
+    if (session == NULL) {
+        return -ENOMEM;
+    }
+    init_session(session, config);
+    session->number = config->inherited_number;
+    session->is_frozen = session->number != 0;
+    rc = session->is_frozen ? 0 : open_new(session, msg);
+    if (rc != 0) {
         session_free(session);
         return rc;
     }

@@ -34,7 +34,10 @@ struct session_config {
                                  sets its attach callback */
     const char *host;         /* for display; copied */
     int64_t open_deadline_ms; /* as in meta_submission, for session_open() */
-    bool wants_grants;        /* the client defers changes: session_promise.h */
+    /* If not 0, session_open() asks no shard, and leaves the session as after
+     * session_stand_by(). */
+    uint64_t inherited_number;
+    bool wants_grants; /* the client defers changes: session_promise.h */
     /* Whether an inode that has lost its last name is in use here. If not, it
      * must not be opened again. Called frequently by the worker. */
     bool (*is_open)(void *context, uint64_t ino);

@@ -49,6 +49,8 @@ Gabion__SavedSession *session_describe_locked(const struct session *session,
     own->protect_error =
         clock_mono_ms() < session->protect_until_ms ? -session->protect_rc : 0;
     own->has_trash = session->has_trash;
+    own->knows_quotas = session->knows_quotas;
+    own->has_quotas = session->has_quotas;
     own->followed_version = session->followed_version;
     own->followed = ARENA_NEW(arena, uint32_t, METADATA_SLOTS);
     for (; own->n_followed < METADATA_SLOTS; own->n_followed++) {
@@ -164,6 +166,10 @@ int session_load(struct session *session, const Gabion__SavedSession *saved)
     session->protect_rc = -saved->protect_error;
     session->protect_until_ms = clock_mono_ms() + SESSION_PROTECT_MS;
     session->has_trash = saved->has_trash;
+    if (!session->knows_quotas) {
+        session->has_quotas = saved->has_quotas;
+        session->knows_quotas = saved->knows_quotas;
+    }
     session->followed_version = saved->followed_version;
     for (size_t i = 0; i < METADATA_SLOTS; i++) {
         session->followed[i] = (uint16_t)saved->followed[i];

@@ -167,8 +167,8 @@ struct session {
     struct session_shard shards[SHARDS_MAX];
     /* Includes every shard that was ever attached. Rises under `lock`. */
     _Atomic size_t n_shards REBUILT;
-    atomic_bool has_quotas CACHED;   /* see session_has_quotas() */
-    atomic_bool knows_quotas CACHED; /* shard 0 has replied to a heartbeat */
+    atomic_bool has_quotas;   /* see session_has_quotas() */
+    atomic_bool knows_quotas; /* shard 0 has replied to a heartbeat */
     /* The shard of each slot, as far as the worker has followed. It changes
      * them under `lock`. */
     uint16_t followed[METADATA_SLOTS];

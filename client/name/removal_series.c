@@ -10,6 +10,9 @@
 
 #define IDLE_NS INT64_C(60000000000)
 
+/* How far the time of the last removal in the ledger may be behind. */
+#define RECORD_NS INT64_C(1000000000)
+
 /* The number in a line of /proc/THREAD/status that has this key, or -1. */
 static long parse_field(const char *line, const char *key)
 {
@@ -56,6 +59,56 @@ static pid_t find_process(struct removal_series *series, pid_t thread)
     return pair >> 32 == (uint32_t)thread ? (pid_t)(uint32_t)pair : 0;
 }
 
+static void describe(struct removal_series *series,
+                     const struct removal_series_slot *slot,
+                     Gabion__SavedRemovals *saved)
+{
+    saved->process = slot->process;
+    saved->thread = slot->thread;
+    saved->program = series->programs[index_of(slot->thread)];
+    saved->series = slot->series;
+    saved->last_ns = slot->last_ns;
+}
+
+static void record(struct removal_series *series,
+                   struct removal_series_slot *slot)
+{
+    Gabion__SavedRemovals saved = GABION__SAVED_REMOVALS__INIT;
+
+    describe(series, slot, &saved);
+    slot->recorded_ns = slot->last_ns;
+    ledger_put(series->ledger,
+               LEDGER_KEY(LEDGER_REMOVALS, (uint64_t)(slot - series->slots), 0),
+               &saved.base);
+}
+
+void removal_series_save(struct removal_series *series,
+                         struct arena *arena,
+                         Gabion__SavedMount *saved)
+{
+    for (size_t i = 0; i < REMOVAL_SERIES_SLOTS; i++) {
+        if (series->slots[i].process != 0) {
+            describe(series, &series->slots[i],
+                     SAVED_ADD(arena, saved, removals, saved_removals));
+        }
+    }
+}
+
+void removal_series_load(struct removal_series *series,
+                         const Gabion__SavedRemovals *saved)
+{
+    struct removal_series_slot *slot = &series->slots[index_of(saved->process)];
+
+    series->programs[index_of(saved->thread)] = saved->program;
+    series->threads[index_of(saved->thread)] =
+        (uint64_t)saved->thread << 32 | (uint32_t)saved->process;
+    slot->process = saved->process;
+    slot->thread = saved->thread;
+    slot->series = saved->series;
+    slot->last_ns = saved->last_ns;
+    record(series, slot);
+}
+
 int64_t removal_series_extend(struct removal_series *series,
                               pid_t thread,
                               int64_t now_ns)
@@ -79,8 +132,13 @@ int64_t removal_series_extend(struct removal_series *series,
         slot->series =
             trash_series_of(now_ns, series->programs[index_of(thread)]);
         slot->process = process;
+        slot->recorded_ns = 0;
     }
+    slot->thread = thread;
     slot->last_ns = now_ns;
+    if (llabs(now_ns - slot->recorded_ns) > RECORD_NS) {
+        record(series, slot);
+    }
     return slot->series;
 }
 
@@ -91,5 +149,7 @@ void removal_series_end(struct removal_series *series, pid_t thread)
 
     if (process != 0 && slot->process == process) {
         slot->process = 0;
+        ledger_erase(series->ledger,
+                     LEDGER_KEY(LEDGER_REMOVALS, index_of(process), 0));
     }
 }

@@ -64,7 +64,7 @@ int fs_snapshots_init(struct client *client,
     struct fs_entry entry = { 0 };
     int rc = make_tables(client);
 
-    if (rc != 0 || client->config.snapshot == NULL) {
+    if (rc != 0 || client->config.snapshot == NULL || path == NULL) {
         return rc;
     }
     rc = snapshot_find_path(client->meta, start, path, client->config.snapshot,
@@ -550,7 +550,7 @@ int snapshot_node_recover_all(struct client *client,
 
     LOCK_GUARD(&all->lock);
     for (size_t i = 0; rc == 0 && i < saved->n_snapshot_node; i++) {
-        if (saved->snapshot_node[i]->id != client->snapshot_root) {
+        if (find_locked(all, saved->snapshot_node[i]->id) == NULL) {
             rc = load_node_locked(all, saved->snapshot_node[i]);
         }
     }

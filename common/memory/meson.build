@@ -1,1 +1,1 @@
-common_sources += files('arena.c', 'slices.c')
+common_sources += files('arena.c', 'group_limit.c', 'slices.c')

@@ -199,6 +199,7 @@ static int64_t find_issuers_end(const STACK_OF(X509) * chain)
 
 static int check_signed(const struct pem_file *file,
                         const char *path,
+                        unsigned long flags,
                         int64_t *ret_authority_expires_s,
                         struct errmsg *msg)
 {
@@ -212,6 +213,7 @@ static int check_signed(const struct pem_file *file,
     }
     if (store != NULL && check != NULL &&
         X509_STORE_CTX_init(check, store, file->certificate, NULL) == 1) {
+        X509_STORE_CTX_set_flags(check, flags);
         error = X509_verify_cert(check) == 1 ? X509_V_OK
                                              : X509_STORE_CTX_get_error(check);
     }
@@ -268,9 +270,11 @@ static int print_parts(struct identity *identity, const struct pem_file *file)
 static int fill(struct identity *identity,
                 const struct pem_file *file,
                 const char *path,
+                unsigned long flags,
                 struct errmsg *msg)
 {
-    int rc = check_signed(file, path, &identity->authority_expires_s, msg);
+    int rc =
+        check_signed(file, path, flags, &identity->authority_expires_s, msg);
 
     if (rc == 0) {
         rc = check_role(file->certificate, path, &identity->role, msg);
@@ -286,6 +290,7 @@ static int fill(struct identity *identity,
 /* Closes the file. */
 static int make(struct pem_file *file,
                 const char *path,
+                unsigned long flags,
                 struct identity **ret_identity,
                 struct errmsg *msg)
 {
@@ -294,7 +299,7 @@ static int make(struct pem_file *file,
 
     if (identity != NULL) {
         identity->n_refs = 1;
-        rc = fill(identity, file, path, msg);
+        rc = fill(identity, file, path, flags, msg);
     }
     pem_file_close(file);
     if (rc != 0) {
@@ -312,7 +317,7 @@ int identity_load(const char *path,
     struct pem_file file;
     int rc = pem_file_read(path, &file, msg);
 
-    return rc == 0 ? make(&file, path, ret_identity, msg) : rc;
+    return rc == 0 ? make(&file, path, 0, ret_identity, msg) : rc;
 }
 
 int identity_parse(const char *text,
@@ -323,7 +328,30 @@ int identity_parse(const char *text,
     struct pem_file file;
     int rc = pem_file_parse(text, name, &file, msg);
 
-    return rc == 0 ? make(&file, name, ret_identity, msg) : rc;
+    return rc == 0 ? make(&file, name, 0, ret_identity, msg) : rc;
+}
+
+char *identity_print(const struct identity *identity)
+{
+    char *text;
+
+    return asprintf(&text, "%s%s%s", identity->certificate, identity->key,
+                    identity->authorities) >= 0
+               ? text
+               : NULL;
+}
+
+int identity_restore(const char *text,
+                     struct identity **ret_identity,
+                     struct errmsg *msg)
+{
+    static const char name[] = "the inherited identity";
+    struct pem_file file;
+    int rc = pem_file_parse(text, name, &file, msg);
+
+    return rc == 0
+               ? make(&file, name, X509_V_FLAG_NO_CHECK_TIME, ret_identity, msg)
+               : rc;
 }
 
 int identity_load_changed(const char *path,

@@ -35,6 +35,16 @@ MUST_CHECK int identity_parse(const char *text,
                               struct identity **ret_identity,
                               struct errmsg *msg);
 
+/* The text of a file with this identity, which is secret. The caller frees it.
+ * NULL when out of memory. */
+char *identity_print(const struct identity *identity);
+
+/* Like identity_parse(), for an identity that is in use already, and so may
+ * have expired. */
+MUST_CHECK int identity_restore(const char *text,
+                                struct identity **ret_identity,
+                                struct errmsg *msg);
+
 /* Read the role of a certificate (PEM text), without verifying its signature.
  * Errors: -EINVAL */
 MUST_CHECK int identity_certificate_role(const char *certificate,

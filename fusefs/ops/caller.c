@@ -188,6 +188,8 @@ static enum system_call_kind classify(long number)
         return SYSTEM_CALL_CREATE;
     case SYS_sync:
         return SYSTEM_CALL_SYNC;
+    case SYS_lseek:
+        return SYSTEM_CALL_SEEK;
     default:
         return SYSTEM_CALL_OTHER;
     }

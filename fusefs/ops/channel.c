@@ -265,6 +265,23 @@ void channel_await_inode_lock(int fd, uint64_t node)
     (void)n;
 }
 
+/* The kernel raises the size before it copies the data (fuse_notify_store()).
+ * The copy is made to fail, because the last byte may be about to change. */
+void channel_raise_size(int fd, uint64_t node, uint64_t size)
+{
+    struct {
+        struct fuse_out_header header;
+        struct fuse_notify_store_out store;
+    } message = {
+        .header = { .len = sizeof message + 1, .error = FUSE_NOTIFY_STORE },
+        .store = { .nodeid = node, .offset = size - 1, .size = 1 },
+    };
+    const struct iovec parts[] = { { &message, sizeof message }, { NULL, 1 } };
+    ssize_t n = writev(fd, parts, 2);
+
+    (void)n;
+}
+
 int channel_prune(int fd, const uint64_t *nodes, size_t n)
 {
     struct prune_message message = {
@@ -358,6 +375,16 @@ static void forget_request(const struct channel *channel, uint64_t unique)
     intake_end(channel->intake, unique);
 }
 
+/* Its pages would be lost if it ended with the thread that has sent it. */
+static bool is_writeback(const struct fuse_in_header *header, size_t size)
+{
+    const struct fuse_write_in *write = (const void *)(header + 1);
+
+    return header->opcode == FUSE_WRITE &&
+           size >= sizeof *header + sizeof *write &&
+           (write->write_flags & FUSE_WRITE_CACHE) != 0;
+}
+
 /* Enter the request in the table. Returns whether libfuse is to serve it. */
 static bool track(const struct channel *channel,
                   int fd,
@@ -367,7 +394,7 @@ static bool track(const struct channel *channel,
     struct inflight_request request = {
         .unique = header->unique,
         .opcode = header->opcode,
-        .tid = header->pid,
+        .tid = is_writeback(header, size) ? 0 : header->pid,
         .nodes = { header->nodeid, second_node(header->opcode, header, size) },
     };
     int rc;

@@ -96,6 +96,10 @@ int channel_resend(int fd);
 /* Have the kernel take and release the inode lock of this regular file. */
 void channel_await_inode_lock(int fd, uint64_t node);
 
+/* Raise the size that the kernel has of a file to `size`, which is not 0. Waits
+ * for the lock of the page that then is the last, but changes no page. */
+void channel_raise_size(int fd, uint64_t node, uint64_t size);
+
 /* Request that the kernel drop the nodes' unused directory entries, and so
  * forget those that are not in use. Takes no directory lock, unlike the
  * notifications that libfuse offers. Errors: -EINVAL Linux before 6.18; those

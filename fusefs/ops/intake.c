@@ -55,6 +55,8 @@ struct reader {
 
 struct parked {
     STAILQ_ENTRY(parked) link;
+    const void *write_data
+        TRANSIENT; /* in the ledger; NULL: none is left there */
     size_t size SAVED_AS(request);
     uint8_t request[] SAVED_AS(request);
 };
@@ -162,7 +164,9 @@ static size_t await_turn(struct intake *intake, void *buf, size_t size)
     }
     assert(parked->size <= size);
     size = parked->size;
-    memcpy(buf, parked->request, size);
+    memcpy(buf, parked->request,
+           parked->write_data != NULL ? WRITE_HEAD_SIZE : size);
+    self.write_data = parked->write_data;
     free(parked);
     return size;
 }
@@ -414,15 +418,22 @@ static void deliver_parked(struct intake *intake)
 
 int intake_park(struct intake *intake, const void *request, size_t size)
 {
-    struct parked *parked = malloc(sizeof *parked + size);
+    const struct fuse_in_header *header = request;
+    bool is_write = size > WRITE_HEAD_SIZE && header->opcode == FUSE_WRITE;
+    struct parked *parked =
+        malloc(sizeof *parked + (is_write ? WRITE_HEAD_SIZE : size));
 
     assert(size >= sizeof(struct fuse_in_header));
     if (parked == NULL) {
         return -ENOMEM;
     }
     parked->size = size;
-    memcpy(parked->request, request, size);
-    intake_record(intake->ledger, (void *)parked->request);
+    parked->write_data =
+        is_write ? (const char *)request + WRITE_HEAD_SIZE : NULL;
+    memcpy(parked->request, request, is_write ? WRITE_HEAD_SIZE : size);
+    if (!is_write) {
+        intake_record(intake->ledger, (void *)parked->request);
+    }
     (void)pthread_mutex_lock(&intake->lock);
     STAILQ_INSERT_TAIL(&intake->parked, parked, link);
     intake->n_parked++;
@@ -460,6 +471,7 @@ void intake_save(struct intake *intake,
     assert(intake->is_paused);
     saved->request = ARENA_NEW(arena, ProtobufCBinaryData, intake->n_parked);
     STAILQ_FOREACH (parked, &intake->parked, link) {
+        assert(parked->write_data == NULL);
         saved->request[saved->n_request++] =
             (ProtobufCBinaryData){ parked->size, parked->request };
     }

@@ -51,7 +51,8 @@ ssize_t intake_receive(struct ledger *ledger, int fd, void *buf, size_t size);
 void intake_record(struct ledger *ledger, const struct fuse_in_header *header);
 void intake_erase(struct ledger *ledger, uint64_t unique);
 
-/* Park a copy of the request. Errors: -ENOMEM */
+/* Park a copy of the request. A WRITE must be a record of the ledger, where its
+ * data stays. Errors: -ENOMEM */
 MUST_CHECK int intake_park(struct intake *intake,
                            const void *request,
                            size_t size);

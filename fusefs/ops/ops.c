@@ -234,21 +234,34 @@ struct fuse_entry_param ops_entry(const struct client *client,
 
 /* ----------------------------------------------------------- notifications */
 
-/* A negative offset invalidates only the attributes. */
-static int notify(const struct ops_context *ops, uint64_t ino, off_t offset)
-{
-    return fuse_lowlevel_notify_inval_inode(
-        ops->session, ops_node(ops->client, ino), offset, 0);
-}
-
 static int invalidate_attr(void *context, uint64_t ino)
 {
-    return notify(context, ino, -1);
+    const struct ops_context *ops = context;
+
+    /* A negative offset stands for no pages. */
+    return fuse_lowlevel_notify_inval_inode(ops->session,
+                                            ops_node(ops->client, ino), -1, 0);
 }
 
-static void invalidate_data(void *context, uint64_t ino, uint64_t offset)
+static void invalidate_data(void *context,
+                            uint64_t ino,
+                            uint64_t offset,
+                            uint64_t length)
 {
-    (void)notify(context, ino, (off_t)offset);
+    const struct ops_context *ops = context;
+
+    (void)fuse_lowlevel_notify_inval_inode(
+        ops->session, ops_node(ops->client, ino), (off_t)offset, (off_t)length);
+}
+
+static void raise_size(void *context, uint64_t ino, uint64_t size)
+{
+    const struct ops_context *ops = context;
+
+    if (invalidate_attr(context, ino) == 0 && size > 0) {
+        channel_raise_size(fuse_session_fd(ops->session),
+                           ops_node(ops->client, ino), size);
+    }
 }
 
 static int prune(void *context, const uint64_t *inos, size_t n)
@@ -272,6 +285,7 @@ int ops_attach_cache(struct ops_context *context, dev_t device)
 {
     const struct fs_cache_hooks hooks = { .invalidate_attr = invalidate_attr,
                                           .invalidate_data = invalidate_data,
+                                          .raise_size = raise_size,
                                           .prune = prune,
                                           .context = context,
                                           .device = device };

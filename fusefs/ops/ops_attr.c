@@ -73,7 +73,8 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         fs_cache_note_use(client, thread, ino);
         fs_cache_stat(client, thread, ino, reply, req);
     } else {
-        fs_cache_getattr(ops_handle(fi), reply, req);
+        fs_cache_getattr(ops_handle(fi), thread, caller_system_call, reply,
+                         req);
     }
     ops_leave();
 }

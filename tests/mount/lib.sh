@@ -110,6 +110,29 @@ pause_processes() {
     done
 }
 
+# new_memory_group LIMIT: set memory_group to the folder of a new control group. It stays empty
+# where none can be made, as in most containers.
+memory_group=
+new_memory_group() {
+    local top_group limit_file=memory.limit_in_bytes
+    top_group=/sys/fs/cgroup/memory$(sed -n 's/^[0-9]*:memory://p' /proc/self/cgroup)
+    [ -d "$top_group" ] || top_group=/sys/fs/cgroup limit_file=memory.max
+    memory_group=$top_group/gabion-test-$$
+    if ! { mkdir "$memory_group" && echo "$1" >"$memory_group/$limit_file"; } 2>/dev/null; then
+        echo "memory limits are not tested: no control group can be made"
+        rmdir "$memory_group" 2>/dev/null || true
+        memory_group=
+    fi
+}
+
+join_memory_group() {
+    [ -z "$memory_group" ] || echo $BASHPID >"$memory_group/cgroup.procs"
+}
+
+n_memory_kills() {
+    { cat "$memory_group"/memory.{oom_control,events} 2>/dev/null || true; } | sed -n 's/^oom_kill //p'
+}
+
 cleanup() {
     local rc=$? last=$BASH_COMMAND pid daemons
     set +e
@@ -129,6 +152,7 @@ cleanup() {
     findmnt -rno TARGET | grep -F "$work" | tac | while read -r dir; do
         fusermount3 -uz "$dir" 2>/dev/null || umount -l "$dir"
     done
+    [ -z "$memory_group" ] || wait_until 20 rmdir "$memory_group" 2>/dev/null
     rm -rf "$work"
     exit $rc
 }

@@ -18,7 +18,7 @@ mount_tests = {
     'rewrite': 30, 'samba': 10, 'scrub': 25, 'snapshot_commands': 25, 'snapshot_cut': 10, 'snapshot_view': 10,
     'space': 10, 'sqlite_wal': 30, 'trash': 30, 'tree': 15, 'unmount': 5, 'waits': 20, 'wiped': 10,
     'client_setup': 10, 'cut_off': 15, 'sleep': 5,
-    'full_mapping': 10, 'mappings': 10, 'kernel': 5, 'munmap': 5,
+    'full_mapping': 10, 'mappings': 10, 'kernel': 5, 'munmap': 5, 'readers': 10,
     'handover': 20, 'nfs': 5, 'server': 25, 'syncfs': 35, 'volume_convert': 20, 'wire': 10, 'writeback': 40,
     'server_first_start': 15, 'server_move': 25, 'server_pair': 50, 'tiers': 90, 'classes': 25,
   },
@@ -35,7 +35,7 @@ mount_tests = {
     'shares': 20, 'snapshot_database': 20, 'snapshot_restore': 20, 'stored_backup': 25, 'trash_full': 20,
     'trouble': 20, 'undo_model': 90, 'damaged_backup': 30, 'snapshot_storage': 40, 'handover_outage': 30,
     'open_files': 30, 'units': 30,
-    'backup_jobs': 15, 'respawn': 60, 'respawn_damage': 30, 'way_back': 25, 'older_logs': 25, 'nines': 25,
+    'backup_jobs': 15, 'respawn': 60, 'respawn_damage': 30, 'respawn_alone': 30, 'way_back': 25, 'older_logs': 25, 'nines': 25,
   },
 }
 # `scripts/test` leaves these to `extended`, unless it is given the suite `mount`.
@@ -52,7 +52,7 @@ endforeach
 old_kernel_tests = ['kernel']
 kernel_tests = old_kernel_tests + [
   'atomic_append', 'auto_unmount', 'chattr', 'dead_mount', 'exact', 'fallocate', 'handles', 'handover', 'idmap', 'inotify',
-  'locks', 'mappings', 'munmap', 'open_files', 'orphans', 'page_cache', 'pages', 'posix', 'respawn', 'shares', 'syncfs', 'unmount',
+  'locks', 'mappings', 'munmap', 'open_files', 'orphans', 'page_cache', 'pages', 'posix', 'readers', 'respawn', 'shares', 'syncfs', 'unmount',
   'suspend',
 ]
 foreach linux : kernels

@@ -4,12 +4,18 @@ or done twice.
     respawn.py MOUNT OTHER-MOUNT PID-FILE KILLS SEED [WORKLOAD...]
 
 Each workload runs in a process of its own, and checks its results through the other mount.
+A third of the kills come during an outage, for which $CLUSTER is a command of dev-cluster. A third
+are made by the kernel, if $MEMORY_GROUP is the folder of the client's control group.
 """
+import contextlib
 import ctypes
 import fcntl
+import mmap
 import multiprocessing
 import os
 import random
+import select
+import shlex
 import signal
 import sqlite3
 import subprocess
@@ -19,7 +25,7 @@ from pathlib import Path
 
 MOUNT, OTHER, PID_FILE = map(Path, sys.argv[1:4])
 KILLS, SEED = map(int, sys.argv[4:6])
-AT_FDCWD, RENAME_NOREPLACE, RENAME_EXCHANGE, PUNCH_HOLE = -100, 1, 2, 3
+AT_FDCWD, RENAME_NOREPLACE, RENAME_EXCHANGE, PUNCH_HOLE, FOLLOW = -100, 1, 2, 3, 0x400
 libc = ctypes.CDLL(None, use_errno=True)
 processes = multiprocessing.get_context("fork")
 stop = processes.Event()
@@ -154,6 +160,38 @@ def copies(here, there):
             assert (there / "target").read_bytes() == data[start:start + length]
 
 
+def mappings(here, there):
+    """Stores reach the file by msync, or by munmap alone."""
+    model = bytearray(300000)
+    (here / "array").write_bytes(model)
+    for n in rounds():
+        with open(here / "array", "r+b") as file, mmap.mmap(file.fileno(), 0) as view:
+            for _ in range(5):
+                start = random.randrange(len(model))
+                data = random.randbytes(random.randrange(len(model) - start + 1))
+                view[start:start + len(data)] = model[start:start + len(data)] = data
+                stop.wait(0.01)
+            if n % 2:
+                view.flush()
+            assert view[:] == model
+        assert ((here if n % 4 else there) / "array").read_bytes() == model
+
+
+def drafts(here, there):
+    """Files from O_TMPFILE, of which some wait for a heartbeat before they get their name."""
+    for n in rounds():
+        data = random.randbytes(random.choice([90, 40000, 3000000]))
+        with open(os.open(here, os.O_TMPFILE | os.O_RDWR), "r+b") as file:
+            file.write(data)
+            file.flush()
+            stop.wait(3.5 if n % 20 == 19 else 0.02)
+            if n % 2:
+                os.fsync(file)
+            call("linkat", AT_FDCWD, b"/proc/self/fd/%d" % file.fileno(), AT_FDCWD, bytes(here / "done"), FOLLOW)
+        assert ((here if n % 3 else there) / "done").read_bytes() == data
+        (here / "done").unlink()
+
+
 def in_two_processes(work, first, second):
     """Run work(directory, index) for both, and return the numbers of their rounds."""
     count = processes.Value("q")
@@ -225,18 +263,68 @@ def appends(here, there):
         assert [int(n) for writer, n in lines if int(writer) == index] == list(range(count))
 
 
-def kill_client(last):
-    """One kill in five comes while the successor is still starting."""
+def await_successor(last):
     deadline = time.monotonic() + 120
     while (pid := PID_FILE.read_text()) in ("", last):
         assert time.monotonic() < deadline, "no successor"
         time.sleep(0.002)
+    return pid
+
+
+def cluster(*arguments):
+    return run(*shlex.split(os.environ["CLUSTER"]), *arguments)
+
+
+def kill_plainly(pid):
+    os.kill(int(pid), signal.SIGKILL)
+
+
+def kill_in_outage(pid):
+    """The nodes hang or are gone, for less time than a session lasts."""
+    nodes = [int(path.read_text()) for path in PID_FILE.parents[1].glob("node*/pid")]
+    is_restart = random.random() < 0.3
+    for node in nodes:
+        os.kill(node, signal.SIGKILL if is_restart else signal.SIGSTOP)
+    try:
+        time.sleep(random.uniform(0, 0.3))
+        kill_plainly(pid)
+        await_successor(pid)
+        time.sleep(random.uniform(0, random.choice([0.3, 0.3, 0.3, 4])))
+    finally:
+        for node in [] if is_restart else nodes:
+            os.kill(node, signal.SIGCONT)
+    if is_restart:
+        cluster("up")
+
+
+def kill_for_memory(pid):
+    """Another program of its group takes memory, until the kernel has chosen the client."""
+    Path(f"/proc/{int(pid)}/oom_score_adj").write_text("1000")
+    ended = os.pidfd_open(int(pid))
+    hog = processes.Process(target=take_memory, args=(int(pid),))
+    hog.start()
+    hog.join()
+    assert select.select([ended], [], [], 120)[0] or PID_FILE.read_text() != pid, "the client has survived"
+    os.close(ended)
+
+
+def take_memory(pid):
+    Path(os.environ["MEMORY_GROUP"], "cgroup.procs").write_text(str(os.getpid()))
+    taken = []
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        while "VmSize" in Path(f"/proc/{pid}/status").read_text():
+            taken.append(b"x" * (1 << 20))
+
+
+def kill_client(last, kill):
+    """One kill in five comes while the successor is still starting."""
+    pid = await_successor(last)
     if random.random() < 0.2:
         time.sleep(random.uniform(0, 0.15))
     else:
         os.statvfs(MOUNT)
         time.sleep(random.uniform(0, random.choice([0.2, 0.2, 1.3])))
-    os.kill(int(pid), signal.SIGKILL)
+    kill(pid)
     return pid
 
 
@@ -253,14 +341,15 @@ def start(workload):
 
 def main():
     workloads = [rsync, mv, git, names, edits, sqlite, sqlite_wal, shared_counter, leased_counter,
-                 appends, copies]
+                 appends, copies, mappings, drafts]
+    kinds = [kill_plainly, kill_in_outage, kill_for_memory if os.environ["MEMORY_GROUP"] else kill_plainly]
     chosen = sys.argv[6:]
     running = [start(work) for work in workloads if work.__name__ in chosen or not chosen]
     random.seed(SEED)
     pid, n_kills = "", 0
     try:
         while n_kills < KILLS and all(process.is_alive() for process in running):
-            pid = kill_client(pid)
+            pid = kill_client(pid, kinds[n_kills % 3])
             n_kills += 1
     finally:
         stop.set()

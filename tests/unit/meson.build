@@ -60,6 +60,7 @@ unit_tests = {
   'common/test_acl.c': [],
   'common/test_array.c': [],
   'common/test_buf.c': [],
+  'common/test_group_limit.c': [],
   'common/test_checksum.c': [],
   'common/test_clock_pause.c': [],
   'common/test_local_tree.c': [],

@@ -170,7 +170,7 @@ struct block_io *__wrap_block_client_io(struct block_client *client)
 
 int __wrap_map_watch_new(struct rpc_client *rpc,
                          struct cluster_map *map,
-                         const char *identity,
+                         struct identity_origin identity,
                          map_watch_follow follow,
                          void *context,
                          struct map_watch **ret_watch)

@@ -125,6 +125,15 @@ static void hand_over(bool is_crash, struct fs_handle *handle)
     }
     saved->session = NULL;
     start_process();
+    for (size_t i = 0; i < saved->n_piece;
+         i++) { /* a real successor has the same ledger */
+        const Gabion__SavedPiece *piece = saved->piece[i];
+
+        ledger_put(a.client->config.ledger,
+                   LEDGER_KEY(LEDGER_PIECES, piece->ino, piece->index),
+                   &piece->base);
+    }
+    saved->piece = ledger_read(a.client->config.ledger, &arena)->piece;
     OK(fs_load(a.client, saved, handle, &msg));
     OK(fs_resume(a.client, saved));
     arena_close(&arena);

@@ -166,9 +166,13 @@ static int ignore_inode(void *context, uint64_t ino)
     return 0;
 }
 
-static void note_invalidation(void *context, uint64_t ino, uint64_t offset)
+static void note_invalidation(void *context,
+                              uint64_t ino,
+                              uint64_t offset,
+                              uint64_t length)
 {
     (void)ino;
+    (void)length;
     store_result(context, (int)offset);
 }
 
@@ -181,8 +185,10 @@ static void note_written(void *context, size_t size)
 START_TEST(cached_pages_are_invalidated_by_a_remote_write)
 {
     static int invalidation;
-    const struct fs_cache_hooks hooks = { ignore_inode, note_invalidation,
-                                          ignore_inodes, &invalidation, 0 };
+    const struct fs_cache_hooks hooks = { .invalidate_attr = ignore_inode,
+                                          .invalidate_data = note_invalidation,
+                                          .prune = ignore_inodes,
+                                          .context = &invalidation };
     const struct fs_io io = { .size = 3, .is_cached = true };
     struct fs_file *reader;
     struct fs_file *writer;

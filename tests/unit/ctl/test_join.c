@@ -401,7 +401,8 @@ static int64_t days_left_of(const char *path)
     int64_t expires_s;
 
     ck_assert_msg(cluster_client_new(path, &rpc, &msg) == 0, "%s", msg.text);
-    mount_identity_init(&own, path, rpc, &(struct worker){ 0 });
+    mount_identity_init(&own, (struct identity_origin){ .path = path }, rpc,
+                        &(struct worker){ 0 });
     mount_identity_refresh(&own, map);
     expires_s = identity_expires_s(own.identity);
     mount_identity_close(&own);

@@ -203,12 +203,28 @@ static int invalidate(struct kernel *kernel,
     if (out->off < 0) {
         return 0;
     }
-    knode_doom_pages(knode, (uint64_t)out->off, UINT64_MAX);
+    knode_doom_pages(knode, (uint64_t)out->off,
+                     out->len > 0 ? (uint64_t)(out->off + out->len)
+                                  : UINT64_MAX);
     while (knode != NULL && knode->n_doomed > 0) {
         (void)thread_wait(&kernel->unlocked, NEVER);
         knode = knode_find(kernel, out->ino);
     }
     return 0;
+}
+
+/* The client passes no readable data, so only the size changes. */
+static int store(struct kernel *kernel, const struct fuse_notify_store_out *out)
+{
+    struct knode *knode = knode_find(kernel, out->nodeid);
+
+    trace(TRACE_FILES, "FUSE store node=%#" PRIx64 " offset=%" PRIu64,
+          out->nodeid, out->offset);
+    if (knode != NULL && out->offset + out->size > knode->attr.size) {
+        knode->attr.size = out->offset + out->size;
+        knode_invalidate(knode, STALE_SIZE);
+    }
+    return knode != NULL ? -EFAULT : -ENOENT;
 }
 
 static int notify(struct kernel *kernel, int code, const struct iovec *body)
@@ -276,7 +292,10 @@ int kernel_write(struct kernel *kernel, const struct iovec *parts, int n)
     const struct fuse_out_header *header = parts[0].iov_base;
     int rc = -ENOENT;
 
-    if (kernel->is_connected) {
+    if (kernel->is_connected && header->unique == 0 &&
+        header->error == FUSE_NOTIFY_STORE) {
+        rc = store(kernel, (const void *)(header + 1));
+    } else if (kernel->is_connected) {
         rc = header->unique != 0 ? take_reply(kernel, parts, n)
                                  : notify(kernel, header->error, &parts[n - 1]);
     }

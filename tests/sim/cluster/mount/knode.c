@@ -6,6 +6,9 @@
 #include "tests/sim/cluster/mount/kernel.h"
 #include "tests/sim/cluster/run/report.h"
 
+/* Linux takes a larger size from a reply before it drops the old last page. */
+#define EXPOSED_NS MILLISECOND
+
 /* -------------------------------------------------------------------- pages */
 
 /* The place of the first page from `index` on. */
@@ -179,6 +182,9 @@ bool knode_update(struct knode *knode,
     knode->attr_until_ns =
         request_until_ns(request, out->attr_valid, out->attr_valid_nsec);
     knode->stale = 0;
+    if (out->attr.size > old.size && knode->n_pages > 0) {
+        thread_sleep(EXPOSED_NS);
+    }
     if ((S_ISREG(old.mode) && old.size != out->attr.size) ||
         old.mtime != out->attr.mtime || old.mtimensec != out->attr.mtimensec) {
         knode_drop_pages(knode, 0, UINT64_MAX);

@@ -6,15 +6,6 @@
 
 #include "tests/sim/cluster/mount/program.h"
 
-/* Linux goes on to read with the old size and pages if it has discarded the
- * reply (docs/consistency.md). This kernel repeats the request. */
-static bool is_news(const struct knode *knode, const struct fuse_attr *attr)
-{
-    return knode->attr.size != attr->size ||
-           (knode->n_pages > 0 && (knode->attr.mtime != attr->mtime ||
-                                   knode->attr.mtimensec != attr->mtimensec));
-}
-
 int walk_refresh(const struct program *program,
                  struct knode *knode,
                  unsigned needed,
@@ -29,18 +20,14 @@ int walk_refresh(const struct program *program,
     bool is_due = (knode->stale & needed) != 0 ||
                   now_ns() >= knode->attr_until_ns || knode->is_bad;
 
-    while (is_due) {
+    if (is_due) {
         struct request request = { .in = { PART(in) }, .out = PART(out) };
         int rc = syscall_request(program, knode, FUSE_GETATTR, &request);
 
         if (rc < 0) {
             return rc;
         }
-        is_due = !knode_update(knode, &request, &out) && file != NULL &&
-                 is_news(knode, &out.attr);
-        while (is_due && knode->is_resizing) {
-            (void)thread_wait(&knode->kernel->unlocked, NEVER);
-        }
+        (void)knode_update(knode, &request, &out);
     }
     if (ret_attr != NULL) {
         *ret_attr = out.attr;

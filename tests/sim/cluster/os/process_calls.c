@@ -206,8 +206,12 @@ long sim_sysconf(int name)
 
 int sim_getrlimit64(__rlimit_resource_t resource, struct rlimit64 *ret_limit)
 {
-    assert(resource == RLIMIT_NOFILE);
-    ret_limit->rlim_cur = choose_scale("limit.open_files", 64, 4096);
+    assert(resource == RLIMIT_NOFILE || resource == RLIMIT_AS ||
+           resource == RLIMIT_FSIZE);
+    ret_limit->rlim_cur =
+        resource == RLIMIT_NOFILE
+            ? (rlim64_t)choose_scale("limit.open_files", 64, 4096)
+            : RLIM64_INFINITY;
     ret_limit->rlim_max = ret_limit->rlim_cur;
     return 0;
 }

@@ -22,9 +22,6 @@ struct contact {
     /* When the last gaps of EXPIRY_NS and SKIP_NS ended. */
     int64_t expired_ns;
     int64_t skipped_ns;
-    /* The last process that has had a heartbeat accepted, and its first one. */
-    const struct process *process; /* borrowed */
-    int64_t first_ns;
 };
 
 static struct contact *update(const struct machine *machine)
@@ -57,17 +54,6 @@ void contact_note(unsigned shard, int64_t sent_ns, bool is_accepted)
     if (is_accepted || contact->accepted_ns[shard] == 0) {
         contact->accepted_ns[shard] = sent_ns;
     }
-    if (is_accepted && contact->process != process_self()) {
-        contact->process = process_self();
-        contact->first_ns = now_ns();
-    }
-}
-
-int64_t contact_first_ns(const struct mount *mount)
-{
-    const struct contact *contact = update(mount->machine);
-
-    return contact->process == mount->process ? contact->first_ns : NEVER;
 }
 
 bool contact_may_have_expired(const struct mount *mount, int64_t from_ns)

@@ -8,9 +8,6 @@
 /* The current process has the result of a heartbeat. */
 void contact_note(unsigned shard, int64_t sent_ns, bool is_accepted);
 
-/* When its present process first reached a shard, or NEVER. */
-int64_t contact_first_ns(const struct mount *mount);
-
 /* Whether the client may have been without its session, and so its leases and
  * locks, at some time since `from_ns` (durability.md, "Conflicts after a
  * pause"; clients.md, "Evicting a mount"). */

@@ -68,16 +68,6 @@ static bool has_crashed(const struct failure *f)
     return !f->mount->is_up || f->mount->lost_ns >= f->opened_ns;
 }
 
-static bool respawns_in_outage(const struct failure *f)
-{
-    const struct mount *mount = f->mount;
-
-    return mount->n_respawns > 0 && !mount->options.hard &&
-           contact_first_ns(mount) >= f->call->begin_ns &&
-           follows(EVENT_DELAY & ~EVENT_MOUNT_DOWN,
-                   mount->crashed_ns - MEETING_NS);
-}
-
 static bool is_evicted(const struct failure *f)
 {
     return events_between(EVENT_EVICTION, f->mount->machine, f->opened_ns,
@@ -227,10 +217,6 @@ static const struct excuse {
            "mount.md",
            "Without `respawn`, or if the parent is killed too, all calls fail "
            "with `ENOTCONN`.",
-           ENOTCONN),
-    EXCUSE(respawns_in_outage,
-           "mount.md",
-           "Calls fail with `ENOTCONN` until it is back.",
            ENOTCONN),
     EXCUSE(is_evicted,
            "clients.md",

@@ -32,7 +32,9 @@ static void set_up(void)
     config.rpc = rpc;
     config.map = map;
     ck_assert_int_eq(meta_client_new(&config, &meta), 0);
-    ck_assert_int_eq(map_watch_new(rpc, map, NULL, follow, meta, &watch), 0);
+    ck_assert_int_eq(map_watch_new(rpc, map, (struct identity_origin){ 0 },
+                                   follow, meta, &watch),
+                     0);
 }
 
 static void tear_down(void)

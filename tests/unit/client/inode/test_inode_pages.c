@@ -1,4 +1,5 @@
 /* When the kernel's pages are invalidated, and who waits for that. */
+#include <fcntl.h>
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <sys/stat.h>
@@ -9,6 +10,7 @@
 #include "tests/run_suite.h"
 
 #include "client/inode/inode_pages.h"
+#include "client/inode/inode_size.h"
 
 #define INO       7u
 #define FILE_SIZE 10000u
@@ -18,6 +20,11 @@ static struct inode *inode;
 
 /* The shard and the kernel. */
 static _Atomic uint64_t shard_version;
+static _Atomic uint64_t shard_size;
+static _Atomic uint64_t raised_size;
+static _Atomic int n_invalidated_at_raise;
+static _Atomic uint64_t invalidated_length;
+static sem_t raised;
 static _Atomic uint64_t blocked_ino; /* its hooks wait for `unblocked` */
 static _Atomic uint64_t invalidated_offset;
 static sem_t invalidated;
@@ -32,7 +39,7 @@ static Gabion__Attr attr_of(const struct inode *of, uint64_t version)
     attr.ino = inode_number(of);
     attr.mode = S_IFREG | 0644;
     attr.nlink = 1;
-    attr.size = FILE_SIZE;
+    attr.size = shard_size;
     attr.is_shared = true;
     attr.data_version = version;
     return attr;
@@ -59,12 +66,33 @@ static void block_if_wanted(uint64_t ino)
     }
 }
 
-static void invalidate(void *context, uint64_t ino, uint64_t offset)
+static void invalidate(void *context,
+                       uint64_t ino,
+                       uint64_t offset,
+                       uint64_t length)
 {
     (void)context;
     block_if_wanted(ino);
     invalidated_offset = offset;
+    invalidated_length = length;
     (void)sem_post(&invalidated);
+}
+
+static void raise_size(void *context, uint64_t ino, uint64_t size)
+{
+    int n;
+
+    (void)context;
+    (void)ino;
+    (void)sem_getvalue(&invalidated, &n);
+    n_invalidated_at_raise = n;
+    raised_size = size;
+    (void)sem_post(&raised);
+}
+
+static uint64_t export_size(uint64_t size)
+{
+    return inode_size_export(inode, size, inode_size_stamp(inode));
 }
 
 static int revalidate(void *context, struct inode *of)
@@ -98,22 +126,26 @@ static struct inode *open_and_read(uint64_t ino)
     struct inode *opened;
 
     ck_assert_int_eq(inode_get(table, ino, &opened), 0);
-    ck_assert_int_eq(inode_open(opened, NULL), 0);
     learn(opened, shard_version);
-    inode_pages_open(opened, false);
+    (void)inode_size_export(opened, shard_size, inode_size_stamp(opened));
+    ck_assert_int_eq(inode_open(opened, NULL), 0);
+    inode_pages_open(opened, O_RDONLY);
     read_pages(opened);
     return opened;
 }
 
 static void set_up(void)
 {
-    const struct inode_pages_hooks hooks = { invalidate, revalidate, NULL };
-    sem_t *events[] = { &invalidated, &blocked, &unblocked, &replied };
+    const struct inode_pages_hooks hooks = { invalidate, raise_size,
+                                             inode_last_attr, revalidate,
+                                             NULL };
+    sem_t *events[] = { &invalidated, &blocked, &unblocked, &replied, &raised };
 
     for (size_t i = 0; i < sizeof events / sizeof(sem_t *); i++) {
         ck_assert_int_eq(sem_init(events[i], 0, 0), 0);
     }
     shard_version = 5;
+    shard_size = FILE_SIZE;
     ck_assert_int_eq(inode_table_new(1000, 4, &table), 0);
     inode_table_set_shard(table, 1, 1);
     inode_table_renew(table, 0, INT64_MAX);
@@ -193,8 +225,6 @@ START_TEST(replies_wait_for_an_invalidation_and_recalls_do_not)
     wait_for(&replied);
     wait_for(&replied);
     learn(inode, shard_version);
-    ck_assert_int_eq(inode_export_attr(inode, &attr), 0); /* a new size */
-    inode_pages_export_size(inode, &attr);
     ck_assert_int_gt(inode_export_attr(inode, &attr), 0);
 }
 END_TEST
@@ -252,7 +282,7 @@ START_TEST(only_a_read_write_handle_has_dirty_mappings)
 {
     ck_assert(!inode_pages_mark_mapped(inode));
     ck_assert(inode_pages_check(inode, 5));
-    inode_pages_open(inode, true);
+    inode_pages_open(inode, O_RDWR);
     ck_assert(inode_pages_mark_mapped(inode));
     sync_pages(inode);
     wait_for(&replied);
@@ -260,36 +290,76 @@ START_TEST(only_a_read_write_handle_has_dirty_mappings)
 }
 END_TEST
 
-START_TEST(a_new_size_covers_only_its_own_version)
+START_TEST(the_size_rises_only_after_the_pages_have_gone)
 {
-    Gabion__Attr attr = attr_of(inode, 6);
-
-    inode_pages_stop(table);
-    inode_recall(table, INO);
-    attr.size++;
-    ck_assert(inode_pages_are_resized(inode, &attr));
-    inode_pages_export_size(inode, &attr);
-    ck_assert(inode_pages_are_resized(inode, &attr));
-    attr.data_version++;
-    ck_assert(!inode_pages_are_resized(inode, &attr));
-    inode_pages_emptied(inode);
-    ck_assert(inode_pages_are_resized(inode, &attr));
-    inode_pages_extended(inode, attr.size);
-    ck_assert(!inode_pages_are_resized(inode, &attr));
+    blocked_ino = INO;
+    shard_size += 100;
+    learn(inode, ++shard_version);
+    ck_assert_uint_eq(export_size(shard_size), FILE_SIZE);
+    sync_pages(inode);
+    wait_for(&blocked);
+    ck_assert_uint_eq(export_size(shard_size), FILE_SIZE);
+    (void)sem_post(&unblocked);
+    wait_for(&replied);
+    ck_assert_uint_eq(raised_size, shard_size);
+    ck_assert_int_eq(n_invalidated_at_raise, 1);
+    read_pages(inode);
+    ck_assert_uint_eq(export_size(shard_size), shard_size);
+    ck_assert(!inode_size_require(inode, shard_size));
 }
 END_TEST
 
-/* An invalidation for a second reader would void the reply to the first. */
-START_TEST(a_new_size_covers_only_the_pages_that_were_stale_before)
+START_TEST(a_cut_during_a_refresh_limits_the_raise)
 {
-    Gabion__Attr attr = attr_of(inode, 6);
+    blocked_ino = INO;
+    shard_size += 100;
+    learn(inode, ++shard_version);
+    ck_assert(inode_size_require(inode, shard_size));
+    sync_pages(inode);
+    wait_for(&blocked);
+    shard_size -= 40;
+    learn(inode, ++shard_version);
+    (void)sem_post(&unblocked);
+    wait_for(&replied);
+    ck_assert_uint_eq(raised_size, FILE_SIZE + 60);
+}
+END_TEST
 
-    inode_pages_stop(table);
+/* The kernel would cut off the pages that a mapping has changed. */
+START_TEST(a_size_from_before_a_write_is_not_given_out_again)
+{
+    uint32_t stamp = inode_size_stamp(inode);
+
+    inode_size_extended(inode, FILE_SIZE + 5000);
+    ck_assert_uint_eq(inode_size_export(inode, FILE_SIZE, stamp), FILE_SIZE);
+    ck_assert_uint_eq(export_size(FILE_SIZE + 5000), FILE_SIZE + 5000);
+    ck_assert_uint_eq(export_size(10), 10);
+    ck_assert_uint_eq(export_size(20), 10);
+}
+END_TEST
+
+START_TEST(the_scanner_raises_the_size_of_a_file_without_pages)
+{
     inode_pages_mark_stale(inode, 0);
-    inode_pages_export_size(inode, &attr);
-    ck_assert(inode_pages_are_resized(inode, &attr));
-    inode_pages_mark_stale(inode, 0);
-    ck_assert(!inode_pages_are_resized(inode, &attr));
+    wait_for(&invalidated);
+    shard_size += 100;
+    shard_version++;
+    inode_recall(table, INO);
+    wait_for(&raised);
+    ck_assert_uint_eq(raised_size, shard_size);
+}
+END_TEST
+
+START_TEST(a_write_beyond_the_end_drops_only_the_last_page)
+{
+    ck_assert(!inode_pages_end_before(inode, FILE_SIZE));
+    ck_assert(inode_pages_end_before(inode, FILE_SIZE + 1));
+    inode_pages_drop_last(inode, false); /* the gap is a hole */
+    ck_assert_int_ne(sem_trywait(&invalidated), 0);
+    inode_pages_drop_last(inode, true);
+    wait_for(&invalidated);
+    ck_assert_uint_eq(invalidated_offset, FILE_SIZE);
+    ck_assert_uint_eq(invalidated_length, 1);
 }
 END_TEST
 
@@ -339,9 +409,11 @@ int main(void)
     tcase_add_test(tcase,
                    further_appends_need_no_invalidation_until_the_next_read);
     tcase_add_test(tcase, only_a_read_write_handle_has_dirty_mappings);
-    tcase_add_test(tcase, a_new_size_covers_only_its_own_version);
-    tcase_add_test(tcase,
-                   a_new_size_covers_only_the_pages_that_were_stale_before);
+    tcase_add_test(tcase, the_size_rises_only_after_the_pages_have_gone);
+    tcase_add_test(tcase, a_cut_during_a_refresh_limits_the_raise);
+    tcase_add_test(tcase, a_size_from_before_a_write_is_not_given_out_again);
+    tcase_add_test(tcase, the_scanner_raises_the_size_of_a_file_without_pages);
+    tcase_add_test(tcase, a_write_beyond_the_end_drops_only_the_last_page);
     tcase_add_test(tcase, the_scanner_waits_for_a_slow_getattr);
     tcase_add_test(tcase, nothing_waits_after_the_stop);
     suite_add_tcase(suite, tcase);

@@ -1,0 +1,122 @@
+/* Moves the bytes that a crashed process has left into objects.
+ *
+ * That process may have had far more pending data than write memory, because
+ * durable stripes leave the memory. Its successor therefore reads the bytes in
+ * the ledger, and copies them only here, when a flush is about to store them.
+ * It frees stripes as a writer does. If the nodes fail, the rest stays in the
+ * ledger for the next flush. */
+#include <assert.h>
+#include <errno.h>
+#include <sys/param.h>
+
+#include "common/object/partial_sync.h"
+
+#include "client/data/log_env.h"
+#include "client/file/file_impl.h"
+#include "client/file/flush_impl.h"
+
+#define STEP_SIZE ((uint64_t)1 << 20)
+
+struct copying {
+    struct flush *flush;       /* borrowed */
+    struct flush_item *item;   /* borrowed */
+    struct log_object *object; /* counted, or NULL: it receives the bytes */
+};
+
+/* Free the memory of the stripes that have been filled. */
+static int shed(const struct copying *copying)
+{
+    const struct pending *pending = &copying->item->file->flushing;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < pending->n_objects; i++) {
+        log_object_push(pending->objects[i], false);
+        rc = log_object_wait(pending->objects[i], copying->flush->wait);
+        rc = rc != 0 ? rc
+                     : log_object_shed(
+                           pending->objects[i],
+                           objio_mark(copying->flush->store->config.objio));
+    }
+    return rc;
+}
+
+static void end_object(struct copying *copying)
+{
+    if (copying->object != NULL) {
+        log_object_seal(copying->object);
+        log_object_unref(copying->object);
+        copying->object = NULL;
+    }
+}
+
+static int begin_object(struct copying *copying)
+{
+    struct file_store *store = copying->flush->store;
+    struct file *file = copying->item->file;
+    const struct log_env *env =
+        file_store_env(store, file_store_resolve(store, file_policy(file)));
+
+    return env != NULL ? log_object_new(log_env_fit(env), file_pool(file), NULL,
+                                        &copying->object)
+                       : -ENOMEM;
+}
+
+/* Copy the start of the extent, and shorten `extent` to that. */
+static int copy_step(struct copying *copying, struct map_extent *extent)
+{
+    struct file *file = copying->item->file;
+    const uint8_t *data = extent->source->buf->data + extent->source_offset;
+    int rc = copying->object != NULL ? 0 : begin_object(copying);
+    uint64_t room;
+
+    if (rc != 0) {
+        return rc;
+    }
+    room = copying->object->env->object_size_max -
+           log_object_size(copying->object);
+    extent->length = MIN(extent->length, MIN(room, STEP_SIZE));
+    extent->source = &copying->object->source;
+    LOCK_GUARD(&file->lock);
+    if (file_is_pinned_locked(file)) {
+        (void)log_object_pin(copying->object);
+    }
+    rc = pending_add_object(&file->flushing, copying->object);
+    rc = rc != 0 ? rc
+                 : log_object_append(copying->object, data, extent->length,
+                                     &extent->source_offset);
+    rc = rc != 0 ? rc : extent_map_put(&file->flushing.map, extent);
+    if (rc == 0) {
+        assert(file->flushing.inherited_size >= extent->length);
+        file->flushing.inherited_size -= extent->length;
+    }
+    if (extent->length == room || copying->object->is_too_wide) {
+        end_object(copying);
+    }
+    return rc;
+}
+
+int flush_copy_inherited(struct flush *flush, struct flush_item *item)
+{
+    struct pending *pending = &item->file->flushing;
+    struct copying copying = { flush, item, NULL };
+    int rc = 0;
+
+    EXTENT_MAP_FOR_EACH (extent, &pending->map) {
+        if (extent.source->log != NULL || extent.source == pending->small) {
+            continue;
+        }
+        if (!item->is_pinned && write_memory_is_scarce(flush->store->memory)) {
+            rc = shed(&copying);
+        }
+        rc = rc != 0 ? rc : copy_step(&copying, &extent);
+        if (rc != 0) {
+            break;
+        }
+    }
+    end_object(&copying);
+    if (rc == 0) {
+        LOCK_GUARD(&item->file->lock);
+        pending->inherited_size = 0;
+    }
+    return rc;
+}

@@ -1,0 +1,51 @@
+/* Private to inode_pages.c and inode_refresh.c. */
+#pragma once
+
+#include <sys/stat.h>
+
+#include "client/inode/inode_impl.h"
+
+/* Have the scanner visit the inode for as long as it is in use. */
+void inode_pages_watch_locked(struct inode *inode);
+
+static inline bool is_outdated_locked(const struct inode *inode)
+{
+    if (inode->pages.is_cached && S_ISDIR(inode->attr.mode)) {
+        return !inode_is_owned_locked(inode) ||
+               inode->pages.version != inode->owned;
+    }
+    return inode->pages.is_cached &&
+           inode->pages.version != inode->attr.data_version;
+}
+
+static inline bool is_leased_locked(struct inode *inode)
+{
+    return inode_is_fresh_locked(inode) || inode_is_owned_locked(inode);
+}
+
+static inline bool is_stale_locked(const struct inode *inode)
+{
+    return inode->pages.is_marked || is_outdated_locked(inode);
+}
+
+static inline bool is_in_use_locked(const struct inode *inode)
+{
+    return inode->pages.is_cached || inode->pages.is_readable;
+}
+
+static inline void mark_locked(struct inode_pages *pages, uint64_t offset)
+{
+    if (offset < pages->cached_end &&
+        (!pages->is_marked || offset < pages->marked_from)) {
+        pages->is_marked = true;
+        pages->marked_from = offset;
+    }
+}
+
+/* A reply that overlaps a change of this mount is not kept in the inode. */
+static inline void check_locked(struct inode *inode, uint64_t data_version)
+{
+    if (data_version > inode->attr.data_version) {
+        mark_locked(&inode->pages, 0);
+    }
+}

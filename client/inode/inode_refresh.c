@@ -1,0 +1,603 @@
+/* How a write of another mount reaches a program that has the file cached here.
+ *
+ * The READ that filled the pages has noted their data version in
+ * inode_pages_fill(). The write recalls this mount's lease, so the kernel sends
+ * a GETATTR before the next read. Its handler fetches the attributes, and
+ * inode_pages_check() finds that the version has changed. inode_pages_sync()
+ * queues the reply as a waiter, and starts the inode's one thread.
+ * run_refreshes() drops the pages and raises the size in refresh_locked(), and
+ * then calls the waiters. The kernel discards the reply, but no longer needs
+ * it. If the file has shrunk, the next READ ends early, which lowers the size.
+ *
+ * For a mapping, scan() takes the place of the GETATTR. visit_locked() queues
+ * an inode without a lease for revalidate_locked(), which starts the same
+ * thread.
+ *
+ * What can go wrong:
+ *
+ * - The file changes again during a refresh. A waiter that arrives meanwhile is
+ *   left for the thread's next round, which checks the pages again.
+ * - The kernel blocks the invalidation. Only this inode's waiters are delayed.
+ * - The shard is unreachable. A mapping keeps its pages, and the revalidation
+ *   is repeated after RETRY_MS. It is not repeated for a file that is gone.
+ * - There is no memory or no thread for a waiter. It is called at once, so its
+ *   read may see old data. The pages still count as stale, and the scanner or
+ *   the next request refreshes them. */
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cluster/meta/ino.h"
+#include "common/array.h"
+#include "common/clock.h"
+#include "common/thread/worker.h"
+
+#include "client/inode/inode_pages.h"
+#include "client/inode/inode_pages_impl.h"
+
+#define SCAN_MS 50
+
+/* The pause after a revalidation that has failed or has brought no lease. */
+#define RETRY_MS 500
+
+/* A query interrupts a writer on another mount. If no page is cached, it is
+ * needed only for the size, and is made this rarely. */
+#define POLL_MS 1000
+
+/* How many scans leave stale pages alone: see is_due_locked(). */
+#define SCANS_READING 20u
+
+/* See inode_pages_drop_last(). */
+#define LAST_PAGE_MS 100
+
+struct pages_waiter {
+    struct pages_waiter *next;
+    void (*done)(const void *argument);
+    max_align_t argument[];
+} TRANSIENT;
+
+/* Revalidations at one shard, so that an unreachable shard delays no other. */
+struct pages_queue {
+    struct inode_table *table;  /* borrowed */
+    SLIST_HEAD(, inode) inodes; /* counted */
+    struct worker worker;       /* started on first use */
+    bool has_thread;
+} TRANSIENT;
+
+/* Guarded by the table's lock, but for `hooks` and `scanner`. */
+struct pages_worker {
+    struct inode_pages_hooks hooks;
+    struct worker scanner;
+    pthread_cond_t changed;     /* a thread has made progress */
+    LIST_HEAD(, inode) watched; /* counted; only scan() removes */
+    unsigned n_invalidating;
+    bool is_stopped;
+    struct pages_queue queues[SHARDS_MAX];
+} REBUILT;
+
+/* ---------------------------------------------------------------- watching */
+
+bool inode_pages_wait_locked(struct inode *inode, int64_t until_ms)
+{
+    return clock_cond_wait(&inode->table->pages_worker->changed,
+                           &inode->table->lock, until_ms);
+}
+
+static struct pages_worker *running_locked(const struct inode_table *table)
+{
+    struct pages_worker *worker = table->pages_worker;
+
+    return worker != NULL && !worker->is_stopped ? worker : NULL;
+}
+
+void inode_pages_watch_locked(struct inode *inode)
+{
+    struct pages_worker *worker = running_locked(inode->table);
+
+    if (worker == NULL || inode->pages.is_watched || !is_in_use_locked(inode)) {
+        return;
+    }
+    if (LIST_EMPTY(&worker->watched)) {
+        worker_wake(&worker->scanner);
+    }
+    inode->refs++;
+    inode->pages.is_watched = true;
+    LIST_INSERT_HEAD(&worker->watched, inode, pages.watched_link);
+}
+
+void inode_pages_watch(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    inode_pages_watch_locked(inode);
+}
+
+size_t inode_pages_list_doubtful(const struct inode *except,
+                                 uint64_t **ret_inos)
+{
+    LOCK_GUARD(&except->table->lock);
+    const struct pages_worker *worker = running_locked(except->table);
+    struct inode *inode = worker != NULL ? LIST_FIRST(&worker->watched) : NULL;
+    size_t n = 0;
+
+    *ret_inos = NULL;
+    for (; inode != NULL; inode = LIST_NEXT(inode, pages.watched_link)) {
+        if (inode != except &&
+            (!inode_pages_are_valid_locked(inode) ||
+             !is_leased_locked(inode)) &&
+            ARRAY_GROW(ret_inos, n) == 0) {
+            (*ret_inos)[n++] = inode->ino;
+        }
+    }
+    return n;
+}
+
+/* ----------------------------------------------------------------- refresh */
+
+/* Drop a reference. The lock is released meanwhile. */
+static void put_locked(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+
+    assert(inode->refs > 0);
+    inode->refs--;
+    inode_release_and_unlock(inode, NULL);
+    (void)pthread_mutex_lock(&table->lock);
+}
+
+/* The state is reset first: a READ that began earlier has its page locked, and
+ * the kernel drops that page after the reply; a later READ records its own
+ * version. The lock is released meanwhile. */
+static void invalidate_locked(struct inode *inode)
+{
+    const struct inode_pages_hooks *hooks = &inode->table->pages_worker->hooks;
+    struct inode_pages *pages = &inode->pages;
+    uint64_t offset = is_outdated_locked(inode) ? 0 : pages->marked_from;
+
+    assert(pages->has_thread && !pages->is_invalidating);
+    pages->is_cached = pages->is_cached && offset > 0;
+    pages->was_read = pages->was_read && offset > 0;
+    pages->cached_end = offset;
+    pages->is_marked = false;
+    pages->is_invalidating = true;
+    pages->n_scans_stale = 0;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    hooks->invalidate(hooks->context, inode->ino, offset, 0);
+    (void)pthread_mutex_lock(&inode->table->lock);
+    pages->is_invalidating = false;
+}
+
+/* The lock is released meanwhile. */
+static Gabion__Attr describe_locked(struct inode *inode)
+{
+    const struct inode_pages_hooks *hooks = &inode->table->pages_worker->hooks;
+    Gabion__Attr attr;
+
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    attr = hooks->describe(inode);
+    (void)pthread_mutex_lock(&inode->table->lock);
+    return attr;
+}
+
+/* The pages are good for `size`. The file may have been cut since, or may be
+ * cut now, which lowers `raised_size`. The lock is released meanwhile. */
+static void raise_locked(struct inode *inode, uint64_t size)
+{
+    struct pages_worker *worker = inode->table->pages_worker;
+    struct inode_pages *pages = &inode->pages;
+
+    pages->raised_size = size;
+    size = describe_locked(inode).size;
+    size = pages->raised_size = MIN(size, pages->raised_size);
+    if (size > pages->sure_size || pages->kernel_size == UINT64_MAX) {
+        inode_size_raise_locked(pages, MAX(size, pages->sure_size));
+        pages->is_raising = true;
+        (void)pthread_mutex_unlock(&inode->table->lock);
+        worker->hooks.raise_size(worker->hooks.context, inode->ino, size);
+        (void)pthread_mutex_lock(&inode->table->lock);
+        pages->is_raising = false;
+        pages->sure_size = MAX(pages->sure_size, pages->raised_size);
+    }
+    pages->raised_size = 0;
+}
+
+/* The size is determined first, so that no page is older than it. The lock is
+ * released meanwhile. */
+static void refresh_locked(struct inode *inode)
+{
+    struct inode_pages *pages = &inode->pages;
+    Gabion__Attr attr = GABION__ATTR__INIT;
+
+    pages->is_sizing = pages->is_short;
+    pages->is_short = false;
+    if (pages->is_sizing) {
+        attr = describe_locked(inode);
+    }
+    if (attr.size > pages->kernel_size) {
+        check_locked(inode, attr.data_version);
+        mark_locked(pages, pages->kernel_size);
+    }
+    if (is_stale_locked(inode)) {
+        invalidate_locked(inode);
+    }
+    if (pages->is_sizing) {
+        raise_locked(inode, attr.size);
+    }
+    pages->is_sizing = false;
+    (void)pthread_cond_broadcast(&inode->table->pages_worker->changed);
+}
+
+/* The last act of a thread that `n_invalidating` counts. */
+static void end_thread_and_unlock(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+
+    put_locked(inode);
+    assert(table->pages_worker->n_invalidating > 0);
+    table->pages_worker->n_invalidating--;
+    (void)pthread_cond_broadcast(&table->pages_worker->changed);
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+/* The kernel may block it for as long as another mount does, so no thread is
+ * shared. Returns whether it has started. */
+static bool start_thread_locked(struct inode *inode, void *(*run)(void *inode))
+{
+    struct pages_worker *worker = running_locked(inode->table);
+    pthread_t thread;
+
+    if (worker == NULL || pthread_create(&thread, NULL, run, inode) != 0) {
+        return false;
+    }
+    (void)pthread_detach(thread);
+    inode->refs++;
+    worker->n_invalidating++;
+    return true;
+}
+
+static void call_waiters(struct pages_waiter *waiter)
+{
+    while (waiter != NULL) {
+        struct pages_waiter *next = waiter->next;
+
+        waiter->done(waiter->argument);
+        free(waiter);
+        waiter = next;
+    }
+}
+
+static void *run_refreshes(void *argument)
+{
+    struct inode *inode = argument;
+    struct inode_table *table = inode->table;
+
+    (void)pthread_mutex_lock(&table->lock);
+    do {
+        struct pages_waiter *waiters = inode->pages.waiters;
+
+        inode->pages.waiters = NULL;
+        refresh_locked(inode);
+        (void)pthread_mutex_unlock(&table->lock);
+        call_waiters(waiters);
+        (void)pthread_mutex_lock(&table->lock);
+    } while (inode->pages.waiters != NULL);
+    inode->pages.has_thread = false;
+    end_thread_and_unlock(inode);
+    return NULL;
+}
+
+/* Returns whether a thread serves the inode's waiters. */
+static bool start_refresh_locked(struct inode *inode)
+{
+    if (!inode->pages.has_thread) {
+        assert(inode->pages.waiters == NULL);
+        inode->pages.has_thread = start_thread_locked(inode, run_refreshes);
+    }
+    return running_locked(inode->table) != NULL && inode->pages.has_thread;
+}
+
+/* The next GETATTR would do it too, but the kernel would then ignore its reply.
+ */
+void inode_pages_disowned_locked(struct inode *inode)
+{
+    if (S_ISDIR(inode->attr.mode) && inode->n_open > 0 &&
+        inode->pages.is_cached) {
+        (void)start_refresh_locked(inode);
+    }
+}
+
+void inode_pages_sync(struct inode *inode,
+                      void (*done)(const void *argument),
+                      const void *argument,
+                      size_t size)
+{
+    struct pages_waiter *waiter = NULL;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    if (!inode_pages_are_valid_locked(inode) && start_refresh_locked(inode)) {
+        waiter = malloc(sizeof *waiter + size);
+    }
+    if (waiter != NULL) {
+        waiter->next = inode->pages.waiters;
+        waiter->done = done;
+        memcpy(waiter->argument, argument, size);
+        inode->pages.waiters = waiter;
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    if (waiter == NULL) {
+        done(argument);
+    }
+}
+
+/* A waiter for inode_pages_await(). */
+static void count_round(const void *argument)
+{
+    struct inode *inode = *(struct inode *const *)argument;
+
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.n_awaited--;
+    if (inode->table->pages_worker != NULL) {
+        (void)pthread_cond_broadcast(&inode->table->pages_worker->changed);
+    }
+}
+
+static void await_locked(struct inode *inode, int64_t until_ms)
+{
+    while (inode->pages.n_awaited > 0 &&
+           inode_pages_wait_locked(inode, until_ms)) {
+    }
+}
+
+void inode_pages_await(struct inode *inode, int64_t until_ms)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->pages.n_awaited++;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    inode_pages_sync(inode, count_round, (const void *)&inode,
+                     sizeof(struct inode *));
+    LOCK_GUARD(&inode->table->lock);
+    await_locked(inode, until_ms);
+}
+
+/* A refresh would also wait for the pages of the request. */
+static void *drop_last(void *argument)
+{
+    struct inode *inode = argument;
+    struct inode_table *table = inode->table;
+    const struct inode_pages_hooks *hooks = &table->pages_worker->hooks;
+    uint64_t offset;
+    uint64_t last;
+
+    (void)pthread_mutex_lock(&table->lock);
+    offset = inode->pages.sure_size;
+    last = inode->pages.kernel_size;
+    (void)pthread_mutex_unlock(&table->lock);
+    hooks->invalidate(hooks->context, inode->ino, offset,
+                      last != UINT64_MAX ? last - offset + 1 : 0);
+    (void)pthread_mutex_lock(&table->lock);
+    inode->pages.n_awaited--;
+    end_thread_and_unlock(inode);
+    return NULL;
+}
+
+/* Only a READ caches a page that the file does not fill. */
+bool inode_pages_end_before(struct inode *inode, uint64_t offset)
+{
+    const struct inode_pages *pages = &inode->pages;
+
+    LOCK_GUARD(&inode->table->lock);
+    return offset > pages->sure_size && pages->was_read &&
+           (pages->sure_size % (unsigned)getpagesize() != 0 ||
+            pages->sure_size != pages->kernel_size);
+}
+
+void inode_pages_drop_last(struct inode *inode, bool has_other_writers)
+{
+    struct inode_pages *pages = &inode->pages;
+
+    LOCK_GUARD(&inode->table->lock);
+    if ((has_other_writers || inode->attr.size > pages->sure_size) &&
+        start_thread_locked(inode, drop_last)) {
+        pages->n_awaited++;
+        await_locked(inode, clock_mono_ms() + LAST_PAGE_MS);
+    }
+}
+
+/* ------------------------------------------------------------ revalidation */
+
+/* A GETATTR is about to do the same. A thread that waits for the page of a READ
+ * cannot be killed (see fusefs/guard.h), so the scanner prefers a quiet moment.
+ */
+static bool is_due_locked(const struct inode_pages *pages)
+{
+    return pages->n_getattrs == 0 &&
+           (pages->n_reading == 0 || pages->n_scans_stale > SCANS_READING);
+}
+
+/* A pending truncation may hide the size, so each version is tried once. */
+static void refresh_if_due_locked(struct inode *inode)
+{
+    struct inode_pages *pages = &inode->pages;
+
+    if (pages->is_readable && inode->attr.size > pages->sure_size &&
+        pages->scanned_version != inode->attr.data_version) {
+        pages->scanned_version = inode->attr.data_version;
+        pages->is_short = true;
+    }
+    if (is_stale_locked(inode) || pages->is_short) {
+        pages->n_scans_stale++;
+        if (is_due_locked(pages)) {
+            (void)start_refresh_locked(inode);
+        }
+    }
+}
+
+/* The lock is released meanwhile. */
+static void revalidate_locked(struct inode *inode)
+{
+    const struct inode_pages_hooks *hooks = &inode->table->pages_worker->hooks;
+    int rc;
+
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    rc = hooks->revalidate(hooks->context, inode);
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->pages.polled_ms = clock_mono_ms();
+    if (rc == -ENOENT) {
+        inode->pages.retry_ms = INT64_MAX;
+    } else if (!inode_is_fresh_locked(inode)) {
+        inode->pages.retry_ms = inode->pages.polled_ms + RETRY_MS;
+    }
+    refresh_if_due_locked(inode);
+}
+
+/* A worker_step. After inode_pages_stop() it only drops the references. */
+static int64_t drain_queue(void *context)
+{
+    struct pages_queue *queue = context;
+    struct inode_table *table = queue->table;
+
+    LOCK_GUARD(&table->lock);
+    while (!SLIST_EMPTY(&queue->inodes)) {
+        struct inode *inode = SLIST_FIRST(&queue->inodes);
+
+        assert(inode->pages.is_queued);
+        SLIST_REMOVE_HEAD(&queue->inodes, pages.queued_link);
+        if (running_locked(table) != NULL && inode->n_open > 0) {
+            revalidate_locked(inode);
+        }
+        inode->pages.is_queued = false;
+        put_locked(inode);
+    }
+    return WORKER_NO_TIMER;
+}
+
+static void start_revalidation_locked(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+    struct pages_queue *queue =
+        &table->pages_worker->queues[table->shards[ino_slot(inode->ino)]];
+
+    assert(!inode->pages.is_queued && running_locked(table) != NULL);
+    if (!queue->has_thread) {
+        queue->has_thread = worker_start(&queue->worker, "revalidate",
+                                         drain_queue, queue, 0) == 0;
+    }
+    if (queue->has_thread) {
+        inode->refs++;
+        inode->pages.is_queued = true;
+        SLIST_INSERT_HEAD(&queue->inodes, inode, pages.queued_link);
+        worker_wake(&queue->worker);
+    }
+}
+
+/* ----------------------------------------------------------------- scanner */
+
+static void visit_locked(struct inode *inode)
+{
+    const struct inode_pages *pages = &inode->pages;
+    int64_t now_ms = clock_mono_ms();
+
+    if (!is_leased_locked(inode) && !pages->is_queued &&
+        now_ms >= pages->retry_ms &&
+        (pages->is_cached || now_ms >= pages->polled_ms + POLL_MS)) {
+        start_revalidation_locked(inode);
+    }
+    refresh_if_due_locked(inode);
+}
+
+/* A worker_step. The lock is released after each inode. */
+static int64_t scan(void *context)
+{
+    struct inode_table *table = context;
+    LOCK_GUARD(&table->lock);
+    struct inode *next = LIST_FIRST(&table->pages_worker->watched);
+
+    while (next != NULL) {
+        struct inode *inode = next;
+        struct inode_pages *pages = &inode->pages;
+
+        assert(pages->is_watched);
+        next = LIST_NEXT(inode, pages.watched_link);
+        pages->is_readable = pages->is_readable && inode->n_open > 0;
+        pages->is_watched = inode->n_open > 0 &&
+                            running_locked(table) != NULL &&
+                            (is_in_use_locked(inode) || pages->is_invalidating);
+        if (!pages->is_watched) {
+            LIST_REMOVE(inode, pages.watched_link);
+        } else {
+            inode->refs++;
+        }
+        if (pages->is_watched && is_in_use_locked(inode)) {
+            visit_locked(inode);
+        }
+        put_locked(inode);
+    }
+    return LIST_EMPTY(&table->pages_worker->watched) ? WORKER_NO_TIMER
+                                                     : SCAN_MS;
+}
+
+/* -------------------------------------------------------------------- life */
+
+static void free_worker(struct inode_table *table)
+{
+    assert(LIST_EMPTY(&table->pages_worker->watched));
+    assert(table->pages_worker->n_invalidating == 0);
+    (void)pthread_cond_destroy(&table->pages_worker->changed);
+    free(table->pages_worker);
+    table->pages_worker = NULL;
+}
+
+int inode_pages_start(struct inode_table *table,
+                      const struct inode_pages_hooks *hooks)
+{
+    struct pages_worker *worker = calloc(1, sizeof *worker);
+    int rc;
+
+    if (worker == NULL) {
+        return -ENOMEM;
+    }
+    worker->hooks = *hooks;
+    clock_cond_init(&worker->changed);
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        worker->queues[i].table = table;
+    }
+    LOCK_GUARD(&table->lock);
+    table->pages_worker = worker;
+    rc = worker_start(&worker->scanner, "page-scan", scan, table, SCAN_MS);
+    if (rc != 0) {
+        free_worker(table);
+    }
+    return rc;
+}
+
+void inode_pages_stop(struct inode_table *table)
+{
+    LOCK_GUARD(&table->lock);
+    struct pages_worker *worker = table->pages_worker;
+
+    if (worker != NULL) {
+        worker->is_stopped = true;
+        while (worker->n_invalidating > 0) {
+            (void)pthread_cond_wait(&worker->changed, &table->lock);
+        }
+    }
+}
+
+void inode_pages_join(struct inode_table *table)
+{
+    if (table == NULL || table->pages_worker == NULL) {
+        return;
+    }
+    inode_pages_stop(table);
+    worker_stop(&table->pages_worker->scanner);
+    (void)scan(table); /* drops the references to the watched inodes */
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        worker_stop(&table->pages_worker->queues[i].worker);
+        (void)drain_queue(&table->pages_worker->queues[i]);
+    }
+    LOCK_GUARD(&table->lock);
+    free_worker(table);
+}

@@ -1,0 +1,45 @@
+/* Follows the size that the kernel has of a file.
+ *
+ * The kernel ends every read at that size, and fills the rest of the last page
+ * with zeros. It raises the size before it drops that page, so a larger size in
+ * a reply would show those zeros to a program that is reading. It also discards
+ * a reply that crosses a write or an invalidation. Replies therefore do not
+ * raise the size of an open file that has pages. A refresh does, after it has
+ * dropped them (inode_pages.h).
+ *
+ * Thread-safe. */
+#pragma once
+
+#include "client/inode/inode.h"
+
+/* Take a stamp before determining the file's size. A size that has an outdated
+ * stamp may be older than the kernel's, and does not show that the file has
+ * shrunk. */
+uint32_t inode_size_stamp(struct inode *inode);
+
+/* The kernel is about to be given the size, which includes the pending changes.
+ * Returns the size to give it instead. If that differs, the kernel must not
+ * cache it. */
+uint64_t inode_size_export(struct inode *inode, uint64_t size, uint32_t stamp);
+
+/* The kernel is about to get a READ that ends early, at `size`. */
+void inode_size_end_read(struct inode *inode, uint64_t size, uint32_t stamp);
+
+/* The open file has this size. If the kernel may have a smaller one, its cache
+ * counts as invalid until a refresh has raised that, and this returns true. */
+bool inode_size_require(struct inode *inode, uint64_t size);
+
+/* Whether the kernel has yet to be given a size as small as this. */
+bool inode_size_has_shrunk(struct inode *inode, uint64_t size);
+
+/* A request has succeeded after which the kernel raises its size to `end`, if
+ * that is larger, without being given attributes. */
+void inode_size_extended(struct inode *inode, uint64_t end);
+
+/* The kernel has truncated the file without being given attributes. */
+void inode_size_emptied(struct inode *inode);
+
+/* The kernel has sent an append that it takes to end at `end`, which need not
+ * be where the file ends. inode_info.append_end is the latest such offset, or
+ * the size to which the kernel has seen the file shrink since. */
+void inode_size_appended(struct inode *inode, uint64_t end);
