@@ -192,7 +192,7 @@ void crash_refuse_requests(struct mount *mount, int64_t duration_ms)
     struct fuse_in_header *header = malloc(size);
     int64_t end_ms = clock_mono_ms() + duration_ms;
 
-    assert(mount->saved->damage != NULL);
+    assert(mount->saved->damage != NULL); /* H7 */
     fail_requests(mount, -ENOTCONN);
     (void)fcntl(device.fd, F_SETFL, O_NONBLOCK);
     while (header != NULL && duration_ms > 0 &&

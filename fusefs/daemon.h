@@ -18,11 +18,11 @@
 #define DAEMON_EXIT_MOUNT       32
 
 struct daemon {
-    int report_fd;     /* pipe to the parent; -1: none */
-    bool foreground;   /* the process has not forked */
-    char *pid_file;    /* owned: absolute; NULL: none has been written */
-    bool is_successor; /* see daemon_resume() */
-} REBUILT;
+    int report_fd REBUILT;   /* pipe to the parent; -1: none */
+    bool foreground REBUILT; /* the process has not forked */
+    char *pid_file REBUILT;  /* owned: absolute; NULL: none has been written */
+    bool is_successor REBUILT; /* see daemon_resume() */
+};
 
 /* Fork, unless `foreground`. The parent waits in this function for the child's
  * report, prints any error, and exits. Only the child returns; it has its own

@@ -15,12 +15,12 @@
 /* See mount_monitor.c. Only its worker uses the members after `client`. */
 struct mount_monitor {
     struct worker worker;
-    struct client *_Atomic client; /* borrowed; NULL until it serves */
-    int64_t checked_ms;
-    struct errmsg logged; /* what the mount waits for; empty: nothing */
-    int64_t logged_ms;    /* 0: never */
-    int64_t charged_ms;   /* for how long it has delayed a shutdown */
-} REBUILT;
+    struct client *_Atomic client REBUILT; /* borrowed; NULL until it serves */
+    int64_t checked_ms REBUILT;
+    struct errmsg logged REBUILT; /* what the mount waits for; empty: nothing */
+    int64_t logged_ms REBUILT;    /* 0: never */
+    int64_t charged_ms REBUILT;   /* for how long it has delayed a shutdown */
+};
 
 struct mount {
     const struct options *options REBUILT; /* borrowed */

@@ -64,7 +64,7 @@ struct options {
     bool remount; /* change the flags of an existing mount */
     bool wants_help;
     bool wants_version;
-} REBUILT;
+};
 
 /* Apply $GABION_MOUNT_DEFAULTS, then the configuration file, and then the
  * arguments, so that these take precedence. argv[0] decides whether -f has its

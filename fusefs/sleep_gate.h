@@ -24,11 +24,13 @@ enum sleep_gate_state {
 };
 
 struct sleep_gate {
-    enum sleep_gate_state state;
-    int event_fd;  /* owned: readable when sleep_gate_update() has work */
-    int leased_fd; /* owned; -1: the gate uses fanotify */
-    int held_fd;   /* owned: of the permission event, while CLOSED; or -1 */
-} REBUILT;
+    enum sleep_gate_state state REBUILT;
+    /* Owned: readable when sleep_gate_update() has work. */
+    int event_fd REBUILT;
+    int leased_fd REBUILT; /* owned; -1: the gate uses fanotify */
+    /* Owned: of the permission event, while CLOSED; or -1. */
+    int held_fd REBUILT;
+};
 
 /* Whether the machine can sleep, and this process could make it do so. */
 bool sleep_gate_is_needed(void);

@@ -19,7 +19,7 @@ struct sleep_hold {
     struct inflight *inflight; /* borrowed */
     int pipe_fds[2];           /* owned: for the ids of the callers */
     pthread_t tracer;
-} TRANSIENT;
+};
 
 /* Hold the callers of the present requests, and of all later ones.
  * Errors: those of pipe(2); -EAGAIN no thread */

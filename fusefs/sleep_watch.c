@@ -31,13 +31,13 @@
 #define LINGER_MS 1000
 
 struct sleep_watch {
-    struct inflight *inflight; /* borrowed */
-    struct sleep_gate gate;    /* only the thread uses it */
-    int stop_fd;               /* owned: readable once the thread must end */
+    struct inflight *inflight REBUILT; /* borrowed */
+    struct sleep_gate gate REBUILT;    /* only the thread uses it */
+    int stop_fd REBUILT; /* owned: readable once the thread must end */
     pthread_t thread;
-    sem_t has_begun;
-    int rc; /* of sleep_gate_init(), once `has_begun` is posted */
-} REBUILT;
+    sem_t has_begun REBUILT;
+    int rc REBUILT; /* of sleep_gate_init(), once `has_begun` is posted */
+};
 
 /* Wait for an event, and update the gate. Returns false if the thread must end.
  */

@@ -22,13 +22,13 @@ enum succession_fd {
 };
 
 struct succession {
-    int fds[SUCCESSION_N_FDS]; /* -1: none */
-    int argc;
-    char **argv;                 /* borrowed: those of the first process */
-    Gabion__MountOrigin *origin; /* in `arena` */
-    struct arena arena;
-    bool is_successor;
-} REBUILT;
+    int fds[SUCCESSION_N_FDS] RECOVERED; /* -1: none */
+    int argc REBUILT;
+    char **argv REBUILT; /* borrowed: those of the first process */
+    Gabion__MountOrigin *origin REBUILT; /* in `arena` */
+    struct arena arena REBUILT;
+    bool is_successor REBUILT;
+};
 
 /* Take over what the arguments list, or else begin an origin. Modifies `argv`.
  * Errors: described in `msg` */

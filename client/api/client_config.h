@@ -71,4 +71,4 @@ struct client_config {
     uint64_t session; /* of a crashed process, which must not be closed */
     uint64_t cluster; /* the id that the cluster must have; 0: any */
     uint64_t root; /* of `subdir`, which may have been renamed; 0: look it up */
-} REBUILT;
+};

@@ -8,10 +8,10 @@
 
 /* Totals since the start. Zero-initialise it. */
 struct client_load {
-    uint64_t n_ops; /* atomic, like the other members */
-    uint64_t read_bytes;
-    uint64_t written_bytes;
-} HINT;
+    uint64_t n_ops HINT; /* atomic, like the other members */
+    uint64_t read_bytes HINT;
+    uint64_t written_bytes HINT;
+};
 
 /* Count a request that has read and written this much file data. Thread-safe.
  */

@@ -31,7 +31,7 @@ struct fs_cache_hooks {
     int (*prune)(void *context, const uint64_t *inos, size_t n);
     void *context; /* borrowed until fs_cache_detach() */
     dev_t device;  /* the st_dev of the cache's files; 0: not known */
-} REBUILT;
+};
 
 /* Register the cache, before any inode is looked up.
  * Errors: -ENOMEM; -EAGAIN no thread */

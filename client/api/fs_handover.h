@@ -2,7 +2,7 @@
  * (docs/design/handover.md).
  *
  *     old process           new process            new process, after a crash
- *                           fs_connect()           fs_connect()
+ *                           fs_connect()           fs_connect(), offline
  *                           fs_find_leaders()      fs_recover()
  *     fs_prepare_save()     fs_stand_by()          fs_stand_by()
  *     fs_save()       ───►  fs_load()              fs_load()

@@ -9,12 +9,13 @@
 
 struct path_node {
     struct hash_link link;
-    const char *name;
-    struct path_node *parent, *children, *sibling;
-    Gabion__Attr attr; /* `ino` 0: absent; `nlink` 0: only `ino` and type */
-    bool is_listed;    /* `children` has all that exist */
-    bool is_checked;   /* for the cache's user */
-} CACHED;
+    const char *name CACHED;
+    struct path_node *parent CACHED, *children CACHED, *sibling CACHED;
+    /* `ino` 0: absent; `nlink` 0: only `ino` and type. */
+    Gabion__Attr attr CACHED;
+    bool is_listed CACHED;  /* `children` has all that exist */
+    bool is_checked CACHED; /* for the cache's user */
+};
 
 /* Zero it, and set the first two members, which are borrowed. */
 struct path_cache {

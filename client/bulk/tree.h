@@ -10,9 +10,9 @@
 #include "client/bulk/bulk.h"
 
 struct tree_name {
-    struct tree_name *next;   /* owned: another name of the inode */
-    struct tree_node *parent; /* borrowed */
-    char text[];
+    struct tree_name *next TRANSIENT;   /* owned: another name of the inode */
+    struct tree_node *parent TRANSIENT; /* borrowed */
+    char text[] TRANSIENT;
 };
 
 enum tree_place {
@@ -23,11 +23,12 @@ enum tree_place {
 
 struct tree_node {
     struct hash_link link;
-    uint64_t ino;
-    struct tree_name *names; /* owned: the known ones below the root */
-    uint32_t depth;          /* of a directory; the root has 0 */
-    enum tree_place place;
-} TRANSIENT;
+    uint64_t ino TRANSIENT;
+    /* Owned: the known ones below the root. */
+    struct tree_name *names TRANSIENT;
+    uint32_t depth TRANSIENT; /* of a directory; the root has 0 */
+    enum tree_place place TRANSIENT;
+};
 
 struct tree {
     struct meta_client *meta; /* borrowed */

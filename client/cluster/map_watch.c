@@ -41,34 +41,34 @@
 #define IDENTITY_MS 1000
 
 struct map_watch {
-    struct rpc_client *rpc; /* borrowed */
+    struct rpc_client *rpc CACHED; /* borrowed */
     map_watch_follow apply;
-    void *context; /* borrowed, for apply */
+    void *context CACHED; /* borrowed, for apply */
     struct worker worker;
-    struct worker identity_worker; /* runs only with an identity */
-    struct mount_identity own;     /* used by `identity_worker` only */
-    struct agreed_time *time;      /* owned */
+    struct worker identity_worker;    /* runs only with an identity */
+    struct mount_identity own CACHED; /* used by `identity_worker` only */
+    struct agreed_time *time CACHED;  /* owned */
 
     /* Used by the worker only. */
-    struct map_follow follow;
-    struct cluster_map *map; /* counted: the last one applied */
-    uint64_t refused;        /* version that could not be applied */
-    int64_t replied_ms;      /* when a node last replied */
-    size_t seed_turn;
+    struct map_follow follow CACHED;
+    struct cluster_map *map CACHED; /* counted: the last one applied */
+    uint64_t refused CACHED;        /* version that could not be applied */
+    int64_t replied_ms CACHED;      /* when a node last replied */
+    size_t seed_turn CACHED;
 
-    pthread_mutex_t lock;       /* guards all below */
-    struct cluster_map *newest; /* counted */
-    uint64_t n_requests;        /* map requests begun */
-    uint64_t last_replied;      /* the latest of them that got a reply */
-    int64_t confirm_ms;         /* when map_watch_sync() may wait again */
-    unsigned n_waiting;         /* threads in map_watch_sync() */
-    uint64_t announced;         /* the highest version announced */
-    int64_t announced_until_ms; /* see ANNOUNCED_MS */
+    pthread_mutex_t lock;              /* guards all below */
+    struct cluster_map *newest CACHED; /* counted */
+    uint64_t n_requests CACHED;        /* map requests begun */
+    uint64_t last_replied CACHED;      /* the latest of them that got a reply */
+    int64_t confirm_ms CACHED; /* when map_watch_sync() may wait again */
+    unsigned n_waiting CACHED; /* threads in map_watch_sync() */
+    uint64_t announced CACHED; /* the highest version announced */
+    int64_t announced_until_ms CACHED; /* see ANNOUNCED_MS */
     pthread_cond_t replied; /* signaled when last_replied grows, and on stop */
-    struct arena arena;
-    const char **seeds; /* in the arena */
-    size_t n_seeds;
-} CACHED;
+    struct arena arena CACHED;
+    const char **seeds CACHED; /* in the arena */
+    size_t n_seeds CACHED;
+};
 
 static bool may_wait_long(struct map_watch *watch)
 {

@@ -11,17 +11,18 @@
 #include "client/ledger/ledger.h"
 
 struct mount_identity {
-    const char *path;      /* borrowed: the file */
-    struct ledger *ledger; /* borrowed; may be NULL */
+    const char *path REBUILT;      /* borrowed: the file */
+    struct ledger *ledger REBUILT; /* borrowed; may be NULL */
     /* Counted: the current one. Only this thread changes it, under the lock. */
-    struct identity *identity;
+    struct identity *identity REBUILT;
     pthread_mutex_t lock;
-    struct identity_stamp stamp; /* of the file at the last check */
-    struct renewal renewal;
+    struct identity_stamp stamp REBUILT; /* of the file at the last check */
+    struct renewal renewal REBUILT;
     /* Of the file, which the next mount needs. Any thread may read it. */
-    struct expiry expiry;
-    const struct worker *worker; /* borrowed: work ends when it is stopping */
-} REBUILT;
+    struct expiry expiry REBUILT;
+    /* Borrowed: work ends when it is stopping. */
+    const struct worker *worker REBUILT;
+};
 
 /* Where an identity comes from. All members are borrowed, and may be NULL. */
 struct identity_origin {

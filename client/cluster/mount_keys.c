@@ -22,13 +22,13 @@
 #define LOG_PERIOD_MS 10000
 
 struct mount_keys {
-    struct mount_keys_config config; /* without the map */
-    struct key_ring *ring;           /* owned */
+    struct mount_keys_config config CACHED; /* without the map */
+    struct key_ring *ring CACHED;           /* owned */
     struct log_limit failures;
-    pthread_mutex_t lock;     /* guards what follows */
-    struct cluster_map *map;  /* counted: the newest */
-    struct key_query refused; /* lately, until its deadline */
-} CACHED;
+    pthread_mutex_t lock;            /* guards what follows */
+    struct cluster_map *map CACHED;  /* counted: the newest */
+    struct key_query refused CACHED; /* lately, until its deadline */
+};
 
 /* A reference to the newest map; NULL if the key was recently refused. */
 static struct cluster_map *begin(struct mount_keys *keys,

@@ -14,13 +14,13 @@
 #define MOUNT_REPORT_PERIOD_MS 1000
 
 struct mount_report {
-    Gabion__MountReport message;
-    const struct client_load *load; /* borrowed; may be NULL */
-    int64_t measured_ms;            /* when the message got its totals */
-    struct link_faults faults;
-    char version[64];
-    char location[256];
-} HINT;
+    Gabion__MountReport message HINT;
+    const struct client_load *load HINT; /* borrowed; may be NULL */
+    int64_t measured_ms HINT;            /* when the message got its totals */
+    struct link_faults faults HINT;
+    char version[64] HINT;
+    char location[256] HINT;
+};
 
 /* The report points to itself, so it must not be moved. `now_ms` is from a
  * monotonic clock. */

@@ -28,13 +28,14 @@ struct policies_config {
 
 /* All members are private. */
 struct policies {
-    struct policies_config config;
+    struct policies_config config CACHED;
 
-    _Atomic uint32_t admitted; /* the last one, which a whole tree may get */
-    pthread_mutex_t lock;      /* guards all below */
-    pid_t refused;             /* whose policy was refused last; 0: none */
-    struct errmsg reason;
-} CACHED;
+    /* The last one, which a whole tree may get. */
+    _Atomic uint32_t admitted CACHED;
+    pthread_mutex_t lock; /* guards all below */
+    pid_t refused CACHED; /* whose policy was refused last; 0: none */
+    struct errmsg reason CACHED;
+};
 
 /* The struct holds no resources, so it needs no closing. */
 void policies_init(struct policies *policies,

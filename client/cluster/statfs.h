@@ -17,31 +17,32 @@
 
 /* What statfs_cache_room() may report for a policy without a query. */
 struct statfs_credit {
-    uint32_t policy;
-    uint64_t size;
-    int64_t until_ms;
-} CACHED;
+    uint32_t policy CACHED;
+    uint64_t size CACHED;
+    int64_t until_ms CACHED;
+};
 
 #define STATFS_CREDITS 7u
 
 /* All members are private. */
 struct statfs_cache {
-    struct rpc_client *rpc;   /* borrowed */
-    struct map_watch *watch;  /* borrowed */
-    struct meta_client *meta; /* borrowed */
+    struct rpc_client *rpc CACHED;   /* borrowed */
+    struct map_watch *watch CACHED;  /* borrowed */
+    struct meta_client *meta CACHED; /* borrowed */
     pthread_mutex_t lock;
     pthread_cond_t renewed;
     /* Guarded by lock. */
-    struct cluster_space space; /* owned; only the renewing thread changes it */
-    struct statvfs stat;        /* the last result */
-    struct statvfs of_policy;   /* that result for `policy` */
-    uint32_t policy;            /* 0: none */
-    int64_t queried_ms;         /* when it was requested; 0: never */
-    int rc;                     /* of the last renewal */
-    bool has_stat;
-    bool is_renewing;
-    struct statfs_credit credits[STATFS_CREDITS]; /* hashed by policy */
-} CACHED;
+    /* Owned; only the renewing thread changes it. */
+    struct cluster_space space CACHED;
+    struct statvfs stat CACHED;      /* the last result */
+    struct statvfs of_policy CACHED; /* that result for `policy` */
+    uint32_t policy CACHED;          /* 0: none */
+    int64_t queried_ms CACHED;       /* when it was requested; 0: never */
+    int rc CACHED;                   /* of the last renewal */
+    bool has_stat CACHED;
+    bool is_renewing CACHED;
+    struct statfs_credit credits[STATFS_CREDITS] CACHED; /* hashed by policy */
+};
 
 /* The arguments are borrowed for the life of the cache. */
 void statfs_cache_init(struct statfs_cache *cache,

@@ -8,10 +8,10 @@
 #include "common/mix64.h"
 
 struct extent_node {
-    struct extent_node *lower;  /* owned: the extents before this one */
-    struct extent_node *higher; /* owned */
-    struct map_extent extent;
-    uint64_t priority; /* no descendant has a higher one */
+    struct extent_node *lower REBUILT;  /* owned: the extents before this one */
+    struct extent_node *higher REBUILT; /* owned */
+    struct map_extent extent REBUILT;
+    uint64_t priority REBUILT; /* no descendant has a higher one */
 };
 
 /* -------------------------------------------------------------------- tree */

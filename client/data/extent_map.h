@@ -17,20 +17,21 @@
 #include "client/data/source.h"
 
 struct map_extent {
-    uint64_t offset;        /* in the file */
-    uint64_t length;        /* > 0 */
-    uint64_t source_offset; /* of the first byte in the source */
-    struct source *source;  /* counted by the map; borrowed in lookup results */
+    uint64_t offset REBUILT;        /* in the file */
+    uint64_t length REBUILT;        /* > 0 */
+    uint64_t source_offset REBUILT; /* of the first byte in the source */
+    /* Counted by the map; borrowed in lookup results. */
+    struct source *source REBUILT;
 };
 
 /* Zero-initialise; release with extent_map_clear(). May be moved by
  * assignment. */
 struct extent_map {
-    struct extent_node *root; /* owned */
-    uint64_t n_inserted;      /* seeds the priorities */
-    size_t count;             /* extents */
-    uint64_t bytes;           /* that the extents cover */
-} REBUILT;
+    struct extent_node *root REBUILT; /* owned */
+    uint64_t n_inserted REBUILT;      /* seeds the priorities */
+    size_t count REBUILT;             /* extents */
+    uint64_t bytes REBUILT;           /* that the extents cover */
+};
 
 /* Remove all extents and free the memory. */
 void extent_map_clear(struct extent_map *map);

@@ -148,8 +148,8 @@ struct file_origin {
 /* The metadata operations that the file layer needs. Calls block, and return 0
  * or -errno after their own retries and deadline. */
 struct file_meta {
-    struct unsaved *unsaved; /* borrowed; may be NULL */
-    struct ledger *ledger;   /* borrowed; may be NULL */
+    struct unsaved *unsaved REBUILT; /* borrowed; may be NULL */
+    struct ledger *ledger REBUILT;   /* borrowed; may be NULL */
     /* The inode's pool (common/object_id.h), which never changes. Files of
      * different pools share neither commits nor objects, because each shard
      * counts the references to its objects independently. */
@@ -204,4 +204,4 @@ struct file_meta {
     void (*new_object_id)(struct file_meta *meta,
                           uint32_t pool,
                           struct object_id *ret_id);
-} REBUILT;
+};

@@ -26,19 +26,19 @@
 #define LATENCY_VALID_NS INT64_C(10000000000)
 
 struct io_window {
-    struct thread_pool *pool; /* owned */
-    unsigned n_max;
+    struct thread_pool *pool HINT; /* owned */
+    unsigned n_max HINT;
     pthread_mutex_t lock; /* guards the fields below; before the pool's */
-    _Atomic unsigned size;
-    unsigned n_threads;     /* of the pool: `size`, or 1 while it drains */
-    unsigned n_running;     /* transfers between begin and end */
-    unsigned n_draining;    /* transfers that must end before it reopens */
-    uint64_t n_finished;    /* full transfers so far */
-    int64_t latency_ns;     /* the lowest; INT64_MAX: none yet */
-    int64_t latency_set_ns; /* when that was measured */
-    int64_t drained_ns;     /* when a transfer last began alone, or a drain */
-    double product;         /* the estimate, in transfers */
-} HINT;
+    _Atomic unsigned size HINT;
+    unsigned n_threads HINT;     /* of the pool: `size`, or 1 while it drains */
+    unsigned n_running HINT;     /* transfers between begin and end */
+    unsigned n_draining HINT;    /* transfers that must end before it reopens */
+    uint64_t n_finished HINT;    /* full transfers so far */
+    int64_t latency_ns HINT;     /* the lowest; INT64_MAX: none yet */
+    int64_t latency_set_ns HINT; /* when that was measured */
+    int64_t drained_ns HINT; /* when a transfer last began alone, or a drain */
+    double product HINT;     /* the estimate, in transfers */
+};
 
 int io_window_new(const char *name,
                   uint64_t n_max,

@@ -10,9 +10,10 @@
 /* Zero-initialise, which makes every byte unknown; release with
  * layout_map_clear(). May be moved by assignment. */
 struct layout_map {
-    struct extent_map extents;
-    struct extent_map complete; /* where bytes without an extent are holes */
-} CACHED;
+    struct extent_map extents CACHED;
+    /* Where bytes without an extent are holes. */
+    struct extent_map complete CACHED;
+};
 
 void layout_map_clear(struct layout_map *map);
 

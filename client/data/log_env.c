@@ -13,9 +13,9 @@
 /* The list only grows, so it needs no lock. Threads that race may add the same
  * env twice, which is harmless. */
 struct narrow_env {
-    struct log_env env;
-    struct narrow_env *next; /* owned */
-} REBUILT;
+    struct log_env env REBUILT;
+    struct narrow_env *next REBUILT; /* owned */
+};
 
 void log_env_set_policy(struct log_env *env, const struct objio_policy *policy)
 {

@@ -14,15 +14,15 @@ enum stripe_state {
 };
 
 struct stripe {
-    struct pool_job job;       /* first, so that run() can cast it */
-    struct log_object *object; /* borrowed; counted while QUEUED */
-    uint32_t index;            /* in the object */
-    enum stripe_state state;   /* guarded by the object's lock */
-    struct buf *buf;           /* counted; may be NULL once STORED */
-    size_t length;             /* bytes in use */
-    int64_t queued_ms;         /* when it was queued, clock_mono_ms() */
-    int rc;                    /* FAILED: why */
-} TRANSIENT;
+    struct pool_job job TRANSIENT;       /* first, so that run() can cast it */
+    struct log_object *object TRANSIENT; /* borrowed; counted while QUEUED */
+    uint32_t index TRANSIENT;            /* in the object */
+    enum stripe_state state TRANSIENT;   /* guarded by the object's lock */
+    struct buf *buf TRANSIENT;           /* counted; may be NULL once STORED */
+    size_t length TRANSIENT;             /* bytes in use */
+    int64_t queued_ms TRANSIENT; /* when it was queued, clock_mono_ms() */
+    int rc TRANSIENT;            /* FAILED: why */
+};
 
 void log_stripe_free(struct stripe *stripe);
 

@@ -12,13 +12,14 @@
 /* The members may describe different attempts; they only decide whether to
  * try and how long to wait. Zero-initialise. */
 struct log_outage {
+    _Atomic int64_t stored_ms
+        HINT; /* of the last success; 0: a failure has followed */
     _Atomic int64_t
-        stored_ms; /* of the last success; 0: a failure has followed */
-    _Atomic int64_t
-        failed_ms; /* of the last lack of nodes; 0: a success has followed */
-    _Atomic int64_t lasted_ms; /* how long that attempt took */
-    _Atomic int rc;            /* its error */
-} HINT;
+        /* Of the last lack of nodes; 0: a success has followed. */
+        failed_ms HINT;
+    _Atomic int64_t lasted_ms HINT; /* how long that attempt took */
+    _Atomic int rc HINT;            /* its error */
+};
 
 /* Record the result of an attempt that began at `start_ms`. */
 void log_outage_note(struct log_outage *outage, int64_t start_ms, int rc);

@@ -62,56 +62,56 @@ enum entry_state {
 };
 
 struct read_chunk {
-    struct pool_job job;              /* first, so that run() can cast it */
-    struct read_cache *cache;         /* borrowed */
+    struct pool_job job CACHED;       /* first, so that run() can cast it */
+    struct read_cache *cache CACHED;  /* borrowed */
     struct hash_link link;            /* not while FAILED */
     TAILQ_ENTRY(read_chunk) lru_link; /* not while FAILED */
-    struct object_info object;
-    uint64_t start;      /* in the object */
-    struct slices bytes; /* once READY */
-    size_t size;
-    size_t wanted_size;    /* that read-ahead expects to be read from it */
-    size_t read_size;      /* of all reads from it */
-    struct batch *batch;   /* borrowed, while it is QUEUED; or NULL */
-    int64_t kept_until_ms; /* while it is not used */
-    enum read_need need;
-    enum entry_state state;
-    bool is_part;
-    bool is_used;     /* a reader has used it */
-    unsigned n_small; /* small files read from it */
-    unsigned pins;    /* readers and the queued job; prevent eviction */
-    int rc;           /* FAILED: why */
-} CACHED;
+    struct object_info object CACHED;
+    uint64_t start CACHED;      /* in the object */
+    struct slices bytes CACHED; /* once READY */
+    size_t size CACHED;
+    size_t wanted_size CACHED;  /* that read-ahead expects to be read from it */
+    size_t read_size CACHED;    /* of all reads from it */
+    struct batch *batch CACHED; /* borrowed, while it is QUEUED; or NULL */
+    int64_t kept_until_ms CACHED; /* while it is not used */
+    enum read_need need CACHED;
+    enum entry_state state CACHED;
+    bool is_part CACHED;
+    bool is_used CACHED;     /* a reader has used it */
+    unsigned n_small CACHED; /* small files read from it */
+    unsigned pins CACHED;    /* readers and the queued job; prevent eviction */
+    int rc CACHED;           /* FAILED: why */
+};
 
 /* Small parts that are loaded together, by the job of the first one or by a
  * reader of any. That thread frees the batch. */
 struct batch {
-    size_t n;
-    struct read_chunk *parts[BATCH_MAX]; /* pinned */
-    struct small_read reads[BATCH_MAX];
-} CACHED;
+    size_t n CACHED;
+    struct read_chunk *parts[BATCH_MAX] CACHED; /* pinned */
+    struct small_read reads[BATCH_MAX] CACHED;
+};
 
 /* A chunk from which small files have been read without caching it. */
 struct touched {
-    uint64_t hash;
-    uint64_t offsets[NEIGHBOURS_MIN - 1]; /* of the first files */
-    unsigned n;                           /* of offsets */
+    uint64_t hash CACHED;
+    uint64_t offsets[NEIGHBOURS_MIN - 1] CACHED; /* of the first files */
+    unsigned n CACHED;                           /* of offsets */
 };
 
 struct read_cache {
-    struct objio *objio;      /* borrowed */
-    struct io_window *window; /* borrowed */
-    uint64_t limit;           /* bytes */
-    pthread_mutex_t lock;     /* guards all below and the entries */
-    pthread_cond_t done;      /* an entry is no longer LOADING */
-    struct read_cache_stats stats;
-    uint64_t ahead;                    /* bytes of entries not yet used */
-    int64_t credit;                    /* bytes that guesses may load */
-    uint64_t last_touched;             /* hash of a chunk */
-    TAILQ_HEAD(, read_chunk) lru;      /* owned, least recently used first */
-    struct touched touched[N_TOUCHED]; /* by hash */
-    struct hash_table entries;         /* by object and chunk */
-} CACHED;
+    struct objio *objio CACHED;      /* borrowed */
+    struct io_window *window CACHED; /* borrowed */
+    uint64_t limit CACHED;           /* bytes */
+    pthread_mutex_t lock;            /* guards all below and the entries */
+    pthread_cond_t done;             /* an entry is no longer LOADING */
+    struct read_cache_stats stats CACHED;
+    uint64_t ahead CACHED;               /* bytes of entries not yet used */
+    int64_t credit CACHED;               /* bytes that guesses may load */
+    uint64_t last_touched CACHED;        /* hash of a chunk */
+    TAILQ_HEAD(, read_chunk) lru CACHED; /* owned, least recently used first */
+    struct touched touched[N_TOUCHED] CACHED; /* by hash */
+    struct hash_table entries CACHED;         /* by object and chunk */
+};
 
 int read_cache_new(struct objio *objio,
                    struct io_window *window,

@@ -27,6 +27,7 @@
 #include "common/object/objio.h"
 
 #include "client/data/io_window.h"
+#include "client/ledger/handover_marks.h"
 
 /* Chunks are whole stripes, as many as fit into this, or at least one unit. */
 #define READ_CHUNK_MAX (1u << 20)
@@ -137,10 +138,10 @@ void read_cache_prefetch_parts(struct read_cache *cache,
                                enum read_need need);
 
 struct read_cache_stats {
-    uint64_t used;   /* bytes of chunks in the cache */
-    uint64_t hits;   /* reads that found their chunk cached */
-    uint64_t misses; /* reads that had to wait for their chunk */
-    uint64_t bytes;  /* bytes copied by all reads */
+    uint64_t used CACHED;   /* bytes of chunks in the cache */
+    uint64_t hits CACHED;   /* reads that found their chunk cached */
+    uint64_t misses CACHED; /* reads that had to wait for their chunk */
+    uint64_t bytes CACHED;  /* bytes copied by all reads */
 };
 void read_cache_get_stats(struct read_cache *cache,
                           struct read_cache_stats *ret_stats);

@@ -17,18 +17,20 @@
 #define READAHEAD_BIG (64u << 10)
 
 struct readahead_stream {
-    uint64_t next;   /* end of the furthest read */
-    uint64_t size;   /* of all its reads */
-    uint64_t ahead;  /* read ahead up to here */
-    uint64_t window; /* read-ahead distance in bytes; 0: not yet sequential */
-    uint64_t holes;  /* bytes of holes in the range that was read ahead last */
-    unsigned run;    /* reads that continued the stream */
+    uint64_t next HINT;  /* end of the furthest read */
+    uint64_t size HINT;  /* of all its reads */
+    uint64_t ahead HINT; /* read ahead up to here */
+    /* Read-ahead distance in bytes; 0: not yet sequential. */
+    uint64_t window HINT;
+    /* Bytes of holes in the range that was read ahead last. */
+    uint64_t holes HINT;
+    unsigned run HINT; /* reads that continued the stream */
 };
 
 /* Zero-initialise. */
 struct readahead {
-    struct readahead_stream streams[READAHEAD_STREAMS]; /* latest first */
-} HINT;
+    struct readahead_stream streams[READAHEAD_STREAMS] HINT; /* latest first */
+};
 
 /* How to serve a read. */
 struct readahead_advice {

@@ -17,14 +17,14 @@
 struct log_object;
 
 struct source {
-    int refs;                /* atomic; use source_ref() and source_unref() */
-    struct object_info info; /* of the object; unused if buf is set, and not
-                                final while `log` is being written */
-    struct buf *buf;         /* counted: inline bytes, or NULL */
-    struct log_object *log;  /* the object written by this mount that contains
-                                this source, or NULL */
+    int refs REBUILT; /* atomic; use source_ref() and source_unref() */
+    struct object_info info REBUILT; /* of the object; unused if buf is set, and
+                                not final while `log` is being written */
+    struct buf *buf REBUILT;         /* counted: inline bytes, or NULL */
+    struct log_object *log REBUILT;  /* the object written by this mount that
+                                contains  this source, or NULL */
     void (*destroy)(struct source *source); /* frees it after the last unref */
-} REBUILT;
+};
 
 /* Create a source for an object that the shard returned. Returns NULL when out
  * of memory. */

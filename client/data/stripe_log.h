@@ -38,22 +38,23 @@ enum log_wait {
 
 /* State shared by all logs of a mount that use the same policy. */
 struct log_env {
-    struct objio *objio;         /* borrowed */
-    struct file_meta *meta;      /* borrowed: allocates object ids */
-    struct io_window *window;    /* borrowed */
-    struct write_memory *memory; /* borrowed */
-    struct log_outage *outage;   /* borrowed */
-    struct objio_policy policy;  /* of new objects */
-    size_t stripe_length;        /* data bytes of a full stripe */
-    size_t stripe_buf_size;      /* with parity */
-    uint64_t object_size_max;    /* whole stripes */
-    bool is_large;               /* its blocks are enlarged for streams */
+    struct objio *objio REBUILT;         /* borrowed */
+    struct file_meta *meta REBUILT;      /* borrowed: allocates object ids */
+    struct io_window *window REBUILT;    /* borrowed */
+    struct write_memory *memory REBUILT; /* borrowed */
+    struct log_outage *outage REBUILT;   /* borrowed */
+    struct objio_policy policy REBUILT;  /* of new objects */
+    size_t stripe_length REBUILT;        /* data bytes of a full stripe */
+    size_t stripe_buf_size REBUILT;      /* with parity */
+    uint64_t object_size_max REBUILT;    /* whole stripes */
+    bool is_large REBUILT; /* its blocks are enlarged for streams */
     /* See log_env.h. Borrowed: the mount's list of narrow envs, and for one of
      * those the env that it stands in for. */
-    struct narrow_env *_Atomic *narrow;
-    const struct log_env *wide;
-    const struct log_env *hot; /* borrowed; only if the policy `is_spilled` */
-} REBUILT;
+    struct narrow_env *_Atomic *narrow REBUILT;
+    const struct log_env *wide REBUILT;
+    /* Borrowed; only if the policy `is_spilled`. */
+    const struct log_env *hot REBUILT;
+};
 
 /* How long stored stripes stay in memory. */
 enum log_keeping {
@@ -199,16 +200,18 @@ void log_object_locate(struct log_object *object,
 /* -------------------------------------------------------------------- log */
 
 struct stripe_log {
-    const struct log_env *env;  /* borrowed */
-    uint32_t pool;              /* of the file */
-    _Atomic int *put_error;     /* see log_object_new() */
-    struct log_object *current; /* counted: receives appends; may be NULL */
-    struct log_object *next;    /* counted: follows current; may be NULL */
-    uint64_t size;              /* bytes appended since stripe_log_seal() */
-    uint64_t previous_size;     /* the same, at that call */
-    uint64_t stream;            /* see object_writer_join_stream() */
-    bool is_counted;            /* by write_memory_add_stream() */
-} TRANSIENT;
+    const struct log_env *env TRANSIENT; /* borrowed */
+    uint32_t pool TRANSIENT;             /* of the file */
+    _Atomic int *put_error TRANSIENT;    /* see log_object_new() */
+    /* Counted: receives appends; may be NULL. */
+    struct log_object *current TRANSIENT;
+    /* Counted: follows current; may be NULL. */
+    struct log_object *next TRANSIENT;
+    uint64_t size TRANSIENT; /* bytes appended since stripe_log_seal() */
+    uint64_t previous_size TRANSIENT; /* the same, at that call */
+    uint64_t stream TRANSIENT;        /* see object_writer_join_stream() */
+    bool is_counted TRANSIENT;        /* by write_memory_add_stream() */
+};
 
 /* The location of appended data. */
 struct log_range {

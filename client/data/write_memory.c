@@ -27,22 +27,22 @@
 #define HUGE_PAGE_SIZE ((uintptr_t)2 << 20)
 
 struct write_memory {
-    pthread_mutex_t lock;             /* guards all below */
-    pthread_cond_t changed;           /* `changes` was incremented */
-    uint64_t limit;                   /* bytes */
-    _Atomic uint64_t used;            /* bytes in buffers that live */
-    _Atomic uint64_t small_used;      /* of those, in small files */
-    size_t stripe_size;               /* bytes of an ordinary stripe buffer */
-    _Atomic unsigned window;          /* stripes */
-    uint64_t streams_size;            /* see write_memory_add_stream() */
-    _Atomic unsigned n_unsent;        /* stripes queued or being stored */
-    _Atomic uint64_t changes;         /* see write_memory_changes() */
-    bool making_room;                 /* a thread is freeing memory */
-    size_t refs;                      /* buffers that live, and the owner */
-    size_t free_size;                 /* bytes in free_list */
-    size_t n_free;                    /* in free_list */
-    struct iovec free_list[FREE_MAX]; /* owned */
-} REBUILT;
+    pthread_mutex_t lock;                /* guards all below */
+    pthread_cond_t changed;              /* `changes` was incremented */
+    uint64_t limit REBUILT;              /* bytes */
+    _Atomic uint64_t used REBUILT;       /* bytes in buffers that live */
+    _Atomic uint64_t small_used REBUILT; /* of those, in small files */
+    size_t stripe_size REBUILT;        /* bytes of an ordinary stripe buffer */
+    _Atomic unsigned window REBUILT;   /* stripes */
+    uint64_t streams_size REBUILT;     /* see write_memory_add_stream() */
+    _Atomic unsigned n_unsent REBUILT; /* stripes queued or being stored */
+    _Atomic uint64_t changes REBUILT;  /* see write_memory_changes() */
+    bool making_room REBUILT;          /* a thread is freeing memory */
+    size_t refs REBUILT;               /* buffers that live, and the owner */
+    size_t free_size REBUILT;          /* bytes in free_list */
+    size_t n_free REBUILT;             /* in free_list */
+    struct iovec free_list[FREE_MAX] REBUILT; /* owned */
+};
 
 int write_memory_new(uint64_t limit,
                      size_t stripe_size,

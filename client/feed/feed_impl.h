@@ -48,7 +48,7 @@ struct feed_move {
     uint64_t end;
     uint32_t source;
     struct slot_set slots;
-} CACHED;
+};
 
 struct feed {
     struct feed_config config;
@@ -70,7 +70,7 @@ struct feed {
     struct hash_table ties; /* of the transactions passed lately */
     struct hash_link tie_ring[FEED_TIES_KEPT];
     size_t n_ties; /* ever */
-} REBUILT;
+};
 
 /* A record, and the shard that has it. */
 struct feed_source {

@@ -27,10 +27,11 @@
 
 struct known_name {
     struct hash_link link;
-    uint64_t parent;  /* 0: the inode is outside what the client may see */
-    int64_t until_ms; /* 0: no limit */
-    char text[];
-} CACHED;
+    /* 0: the inode is outside what the client may see. */
+    uint64_t parent CACHED;
+    int64_t until_ms CACHED; /* 0: no limit */
+    char text[] CACHED;
+};
 
 struct question {
     Gabion__FeedName name; /* owns `other` */

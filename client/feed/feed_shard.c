@@ -39,8 +39,8 @@
 
 struct feed_host {
     struct hash_link link;
-    char text[];
-} CACHED;
+    char text[] CACHED;
+};
 
 /* ------------------------------------------------------------------- hosts */
 

@@ -46,7 +46,7 @@ struct file_store_config {
     /* Called, under locks, when a file has data to write back. May be NULL. */
     void (*dirtied)(void *context);
     void *context; /* borrowed */
-} REBUILT;
+};
 
 struct file_store;
 

@@ -18,12 +18,13 @@ MUST_CHECK int file_store_start(struct file_store *store);
 uint64_t file_growth(struct file *file);
 
 struct growing_file {
-    uint64_t ino;
-    uint64_t growth;
-    uint64_t parent; /* see file_origin; 0: unknown, like the next two */
-    uint32_t uid;
-    uint32_t gid;
-} TRANSIENT;
+    uint64_t ino TRANSIENT;
+    uint64_t growth TRANSIENT;
+    /* See file_origin; 0: unknown, like the next two. */
+    uint64_t parent TRANSIENT;
+    uint32_t uid TRANSIENT;
+    uint32_t gid TRANSIENT;
+};
 
 /* List the files that have such growth, oldest first. The caller frees the
  * array. Errors: -ENOMEM */

@@ -25,7 +25,7 @@ struct count {
     /* -EAGAIN a quick count cannot go on, or the file has been committed;
      * -ERR_NEEDS_SHARD only the shard knows a range; or that of a load. */
     int rc;
-} TRANSIENT;
+};
 
 static bool has_layout_of_base(const struct count *count)
 {

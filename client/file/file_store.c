@@ -26,9 +26,9 @@
 
 /* Parameters for creating objects of a non-default policy. */
 struct policy_env {
-    struct log_env env;
+    struct log_env env REBUILT;
     struct hash_link link;
-} REBUILT;
+};
 
 /* ---------------------------------------------------------------- writeback */
 

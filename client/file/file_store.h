@@ -41,7 +41,7 @@ struct file_store {
     _Atomic uint64_t n_dirtied REBUILT; /* the last dirty_number */
     _Atomic uint64_t n_writes REBUILT;  /* the last write_number */
     /* Of all files, also the freed ones. */
-    _Atomic uint64_t n_losses SAVED_AS(has_unreported_loss);
+    _Atomic uint64_t n_losses SAVED_AS(has_unreported_loss) RECOVERED;
     _Atomic int refusal_rc TRANSIENT;       /* see file_store_refusal() */
     _Atomic size_t n_refused TRANSIENT;     /* files with is_refused set */
     _Atomic uint64_t promised REBUILT;      /* the sum over the files */

@@ -28,14 +28,14 @@ enum file_known_state {
 
 /* The committed data that is inline: see file_inline.c. */
 struct file_inlined {
-    struct extent_map ranges; /* committed since the last packing */
-    uint64_t end;             /* of the last inline write */
-    int64_t pack_after_ms;    /* earliest next packing; clock_mono_ms() */
+    struct extent_map ranges HINT; /* committed since the last packing */
+    uint64_t end HINT;             /* of the last inline write */
+    int64_t pack_after_ms HINT;    /* earliest next packing; clock_mono_ms() */
     struct sync_route route HINT;
-    int64_t routed_ns HINT; /* when an fsync took that route; 0: none has */
-    bool is_known;          /* little is inline apart from `ranges` */
-    bool is_synced_here;    /* has small synced writes of this mount */
-} HINT;
+    int64_t routed_ns HINT;   /* when an fsync took that route; 0: none has */
+    bool is_known HINT;       /* little is inline apart from `ranges` */
+    bool is_synced_here HINT; /* has small synced writes of this mount */
+};
 
 struct file_view {
     struct file_store *store REBUILT; /* borrowed */

@@ -16,12 +16,13 @@
 
 /* Zero-initialize. */
 struct sync_route {
-    int64_t inline_ns; /* the sum of the latest `n_inline` calls */
-    unsigned n_inline;
-    int64_t credit_ns;  /* how much time objects may still lose; 0: go inline */
-    unsigned n_objects; /* calls since then */
-    unsigned n_failed;  /* trials of objects, in a row */
-} HINT;
+    int64_t inline_ns HINT; /* the sum of the latest `n_inline` calls */
+    unsigned n_inline HINT;
+    /* How much time objects may still lose; 0: go inline. */
+    int64_t credit_ns HINT;
+    unsigned n_objects HINT; /* calls since then */
+    unsigned n_failed HINT;  /* trials of objects, in a row */
+};
 
 static inline bool sync_route_uses_objects(const struct sync_route *route)
 {

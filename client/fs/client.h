@@ -44,10 +44,10 @@
 /* The last results of client/api/fs_outage.h; zeros if there is none. */
 struct known_root {
     pthread_mutex_t lock; /* guards all below; no other is taken under it */
-    struct fs_attr snapshot_attr;
-    struct statvfs space;
-    int64_t recorded_ctime_ns; /* of the attributes in the ledger */
-} CACHED;
+    struct fs_attr snapshot_attr CACHED;
+    struct statvfs space CACHED;
+    int64_t recorded_ctime_ns CACHED; /* of the attributes in the ledger */
+};
 
 /* All members are owned, and set for the lifetime of the client. */
 struct client {

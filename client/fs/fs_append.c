@@ -56,9 +56,9 @@ LIST_HEAD(append_locks, append_lock);
 /* An append in progress, on its thread's stack. */
 struct append_request {
     LIST_ENTRY(append_request) link;
-    struct inode *inode; /* borrowed */
-    uint64_t offset;
-} TRANSIENT;
+    struct inode *inode TRANSIENT; /* borrowed */
+    uint64_t offset TRANSIENT;
+};
 
 struct fs_appends {
     struct client *client REBUILT; /* borrowed */

@@ -47,15 +47,15 @@
 
 /* The next page of a long listing, which another thread fetches. */
 struct page_ahead {
-    struct pool_job job;      /* first, so that it can be cast */
-    struct name_cache *names; /* borrowed */
-    uint64_t ino;
-    uint64_t after;
-    pthread_mutex_t lock;       /* held during the fetch; guards the next two */
-    bool is_claimed;            /* by the reader */
-    Gabion__ReadDirReply *page; /* owned; NULL: not fetched */
-    _Atomic unsigned n_users;
-} CACHED;
+    struct pool_job job CACHED;      /* first, so that it can be cast */
+    struct name_cache *names CACHED; /* borrowed */
+    uint64_t ino CACHED;
+    uint64_t after CACHED;
+    pthread_mutex_t lock;   /* held during the fetch; guards the next two */
+    bool is_claimed CACHED; /* by the reader */
+    Gabion__ReadDirReply *page CACHED; /* owned; NULL: not fetched */
+    _Atomic unsigned n_users CACHED;
+};
 
 struct fs_dir {
     struct client *client REBUILT;     /* borrowed */

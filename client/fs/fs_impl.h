@@ -16,9 +16,10 @@ struct fs_file {
     struct inode *inode;                     /* held by inode_open() */
     struct file *file REBUILT;               /* borrowed from inode */
     int flags SAVED_AS(flags);               /* of open(2) */
-    uint64_t error_seq;                      /* for leases_sync() */
+    uint64_t error_seq RECOVERED;            /* for leases_sync() */
     uint64_t file_losses SAVED_AS(has_loss); /* for file_check_losses() */
-    _Atomic bool has_loss; /* of an earlier process, for its next fsync */
+    /* Of an earlier process, for its next fsync. */
+    _Atomic bool has_loss RECOVERED;
     _Atomic bool is_writer SAVED_AS(is_writer); /* see fs_note_writer() */
     _Atomic bool is_broken SAVED_AS(is_broken); /* see fs_break_handle() */
     _Atomic bool is_unchecked REBUILT; /* inherited, and its file may be gone */
@@ -28,7 +29,8 @@ struct fs_file {
     struct lock_scope scope;
     pthread_mutex_t record_lock; /* orders the calls of fs_record_handle() */
     struct write_pattern pattern HINT; /* for struct leased_write */
-    _Atomic bool was_synced; /* since its last unlock: see fs_lock.c */
+    /* Since its last unlock: see fs_lock.c. */
+    _Atomic bool was_synced RECOVERED;
     _Atomic int64_t *_Atomic closing_ms REBUILT; /* borrowed; NULL: no flock */
     int64_t first_charge_ms HINT;                /* atomic: see fs_quota.c */
     _Atomic bool has_written_back HINT;          /* pages of a mapping */

@@ -29,7 +29,7 @@ struct atime_writer_config {
     bool is_strict;      /* every read updates the access time */
     bool tiers_only;     /* noatime */
     bool no_directories; /* do not update directories */
-} REBUILT;
+};
 
 /* Errors: -ENOMEM, -EAGAIN no thread */
 MUST_CHECK int atime_writer_new(const struct atime_writer_config *config,

@@ -64,22 +64,23 @@ unsigned dir_slot(const struct dir_slot_tree *tree,
 #define DIR_PLACEMENT_PARENTS 4096u
 
 struct dir_placement_parent {
-    uint64_t ino;
-    uint64_t n_created; /* by the mount, up to that subdirectory */
+    uint64_t ino HINT;
+    uint64_t n_created HINT; /* by the mount, up to that subdirectory */
 };
 
 /* All members are private. */
 struct dir_placement {
-    struct meta_client *meta; /* borrowed */
-    struct session *session;  /* borrowed */
-    uint64_t n_created;       /* atomic: inodes that the mount has created */
+    struct meta_client *meta HINT; /* borrowed */
+    struct session *session HINT;  /* borrowed */
+    uint64_t n_created HINT; /* atomic: inodes that the mount has created */
     pthread_mutex_t history_lock; /* guards the next two members */
-    uint64_t left_at; /* n_created when a directory last left a shard */
-    struct dir_placement_parent parents[DIR_PLACEMENT_PARENTS]; /* by hash */
+    uint64_t left_at HINT; /* n_created when a directory last left a shard */
+    /* By hash. */
+    struct dir_placement_parent parents[DIR_PLACEMENT_PARENTS] HINT;
     pthread_mutex_t lock; /* guards what follows; held during queries */
-    uint64_t n_inodes[SHARDS_MAX];
-    int64_t fresh_until_ms[SHARDS_MAX]; /* clock_mono_ms() */
-} HINT;
+    uint64_t n_inodes[SHARDS_MAX] HINT;
+    int64_t fresh_until_ms[SHARDS_MAX] HINT; /* clock_mono_ms() */
+};
 
 /* The arguments are borrowed. The struct needs no closing. */
 void dir_placement_init(struct dir_placement *placement,

@@ -13,20 +13,20 @@
 
 /* All pointers are borrowed. */
 struct file_meta_rpc {
-    struct file_meta base; /* passed to the file layer */
-    struct meta_client *meta;
-    struct session *session;
-    struct inode_table *inodes;
-    struct layout_cache *ahead;
-    struct key_ring *keys; /* for inline data; NULL: no encryption */
+    struct file_meta base REBUILT; /* passed to the file layer */
+    struct meta_client *meta REBUILT;
+    struct session *session REBUILT;
+    struct inode_table *inodes REBUILT;
+    struct layout_cache *ahead REBUILT;
+    struct key_ring *keys REBUILT; /* for inline data; NULL: no encryption */
     /* file_meta.get_layout for the ids of client/api/snapshot_id.h. */
     int (*get_snapshot_layout)(void *context,
                                uint64_t id,
                                uint64_t offset,
                                uint32_t limit,
                                struct layout *ret_layout);
-    void *context; /* borrowed */
-} REBUILT;
+    void *context REBUILT; /* borrowed */
+};
 
 /* The value of `base`. */
 extern const struct file_meta file_meta_rpc_calls;
@@ -35,7 +35,7 @@ extern const struct file_meta file_meta_rpc_calls;
 struct file_meta_ahead {
     struct fetch_piece *pieces; /* owned */
     size_t n;
-} TRANSIENT;
+};
 
 /* Add those of the bytes `start` to `end` - 1 of a validated layout, as far as
  * memory allows. */

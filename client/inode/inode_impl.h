@@ -29,29 +29,30 @@ struct pages_worker;
 
 /* See inode_stores.h. It is reset when the last O_RDWR handle is closed. */
 struct inode_stores {
-    uint32_t threads[INODE_STORES_THREADS_MAX]; /* the latest first */
-    int64_t next_check_ns;                      /* clock_mono_ns() */
-    int64_t next_search_ns;                     /* likewise */
-    unsigned n_threads;
-    unsigned n_checks;
-    bool is_mapped; /* the result of the last check */
-    bool may_be_direct;
-    bool has_new_times; /* from a write-back, and the kernel has older ones */
-} HINT;
+    uint32_t threads[INODE_STORES_THREADS_MAX] HINT; /* the latest first */
+    int64_t next_check_ns HINT;                      /* clock_mono_ns() */
+    int64_t next_search_ns HINT;                     /* likewise */
+    unsigned n_threads HINT;
+    unsigned n_checks HINT;
+    bool is_mapped HINT; /* the result of the last check */
+    bool may_be_direct HINT;
+    /* From a write-back, and the kernel has older ones. */
+    bool has_new_times HINT;
+};
 
 /* The state of a file in the kernel's page cache: see inode_pages.h. */
 struct inode_pages {
     LIST_ENTRY(inode) watched_link;         /* if is_watched */
     SLIST_ENTRY(inode) queued_link;         /* if is_queued */
     struct pages_waiter *waiters TRANSIENT; /* owned: for the next round */
-    uint64_t version;               /* if is_cached: of the data, or `owned` */
+    uint64_t version RECOVERED;     /* if is_cached: of the data, or `owned` */
     uint64_t marked_from REBUILT;   /* an offset, if is_marked */
     uint64_t cached_end REBUILT;    /* no page is cached from this offset on */
-    uint64_t kernel_size;           /* see inode_size.c; UINT64_MAX: unknown */
+    uint64_t kernel_size RECOVERED; /* see inode_size.c; UINT64_MAX: unknown */
     uint64_t sure_size REBUILT;     /* likewise */
     uint64_t raised_size TRANSIENT; /* if is_raising: it will be sure */
     uint64_t scanned_version HINT;  /* the last whose size the scanner took */
-    uint64_t append_end;            /* see inode_size_appended() */
+    uint64_t append_end RECOVERED;  /* see inode_size_appended() */
     int64_t retry_ms HINT;         /* no revalidation before; clock_mono_ms() */
     int64_t polled_ms HINT;        /* the last revalidation by the scanner */
     int64_t written_ms HINT;       /* see inode_pages_note_write() */
@@ -66,8 +67,8 @@ struct inode_pages {
     struct inode_stores stores HINT;
     bool was_opened REBUILT;
     bool was_exported REBUILT; /* the kernel has been given a size */
-    bool is_cached;            /* the kernel may have pages */
-    bool is_marked;            /* some pages are stale, whatever the version */
+    bool is_cached RECOVERED;  /* the kernel may have pages */
+    bool is_marked RECOVERED;  /* some pages are stale, whatever the version */
     bool is_short REBUILT;     /* see inode_size_require() */
     bool is_readable REBUILT;  /* a handle allows reading, or did */
     bool was_read HINT;        /* a READ has filled some of the pages */
@@ -87,11 +88,11 @@ struct inode_name {
     /* The directory whose lease covers the name in use. For names in several
      * directories it is the inode itself, whose ctime a rename changes. */
     uint64_t covered_by CACHED;
-    inode_stamp stamp CACHED;     /* of that lease */
-    int64_t used_until_ms;        /* clock_mono_ms(); 0: no name is in use */
-    int64_t inherited_ms REBUILT; /* see inode_inherited_move_ms() */
-    bool is_exclusive CACHED;     /* the kind of that lease */
-    bool is_moving;               /* see inode_name_set_moving() */
+    inode_stamp stamp CACHED;        /* of that lease */
+    int64_t used_until_ms RECOVERED; /* clock_mono_ms(); 0: no name is in use */
+    int64_t inherited_ms REBUILT;    /* see inode_inherited_move_ms() */
+    bool is_exclusive CACHED;        /* the kind of that lease */
+    bool is_moving;                  /* see inode_name_set_moving() */
     bool is_indexed SAVED_AS(has_lost_name);
     bool is_wal_index REBUILT;
     uint32_t database REBUILT; /* hash of NAME in NAME-shm and NAME-wal, or 0 */
@@ -99,19 +100,20 @@ struct inode_name {
 
 /* Upper bounds of the stamps of an inode that is not in the table. */
 struct inode_history {
-    inode_stamp touched;
-    inode_stamp recalled;
+    inode_stamp touched TRANSIENT;
+    inode_stamp recalled TRANSIENT;
 };
 
 /* The histories of all inodes with one hash of their number. That of the last
  * one to be recorded is kept apart, so that a change of one inode does not
  * outdate the listed attributes of another. */
 struct inode_trace {
-    uint64_t ino;
-    struct inode_history own;    /* of `ino` */
-    struct inode_history others; /* of all the rest */
-    uint64_t released_ino; /* the latest that inode_orphaned() has released */
-} TRANSIENT;
+    uint64_t ino TRANSIENT;
+    struct inode_history own TRANSIENT;    /* of `ino` */
+    struct inode_history others TRANSIENT; /* of all the rest */
+    /* The latest that inode_orphaned() has released. */
+    uint64_t released_ino TRANSIENT;
+};
 
 /* See inode_program.h. */
 struct inode_program {
@@ -121,13 +123,13 @@ struct inode_program {
 
 /* The shared leases from one shard. */
 struct inode_term {
-    inode_stamp recalled;    /* when all of them were last recalled */
-    int64_t until_ms;        /* clock_boot_ms() */
-    inode_stamp no_programs; /* see inode_program_note_none() */
-    size_t n_draining;       /* the shard's inodes in OWN_DRAINING */
-    int64_t used_ms;         /* see inode_table_use_term(); clock_boot_ms() */
-    struct worker *waiter;   /* borrowed: see inode_table_suspend_term() */
-} CACHED;
+    inode_stamp recalled CACHED;    /* when all of them were last recalled */
+    int64_t until_ms CACHED;        /* clock_boot_ms() */
+    inode_stamp no_programs CACHED; /* see inode_program_note_none() */
+    size_t n_draining CACHED;       /* the shard's inodes in OWN_DRAINING */
+    int64_t used_ms CACHED; /* see inode_table_use_term(); clock_boot_ms() */
+    struct worker *waiter CACHED; /* borrowed: see inode_table_suspend_term() */
+};
 
 /* Guarded by the table's lock, except `table` and `ino`, which never change. */
 struct inode {
@@ -138,20 +140,23 @@ struct inode {
     TAILQ_ENTRY(inode) recent_link; /* if KERNEL_RECENT */
     struct file *file REBUILT;      /* counted: one reference, or NULL */
     struct inode_xattr_entry *xattrs CACHED; /* owned, or NULL */
-    uint64_t lookups SAVED_AS(lookups);      /* the kernel's lookup count */
-    uint64_t found_in SAVED_AS(found_in);    /* see struct inode_info */
-    uint32_t refs REBUILT;                   /* inode_get() minus inode_put() */
-    uint32_t generation;                     /* see struct inode_info */
-    uint32_t n_open REBUILT;                 /* handles */
-    uint32_t n_changing TRANSIENT;           /* local changes in progress */
-    uint32_t n_removing TRANSIENT;           /* of those, removals of a name */
-    uint32_t n_committing TRANSIENT;         /* of those, commits of data */
-    uint32_t n_deferred REBUILT;             /* changes not yet at the shard */
-    uint32_t n_owned_uses TRANSIENT;         /* see inode_begin_owned() */
-    int64_t attr_exported_ms;       /* last cacheable reply of attr; 0: never */
-    int64_t attr_expires_ms;        /* see may_have_attr_locked() */
-    int64_t named_until_ms REBUILT; /* expiry of its names in the kernel */
-    int64_t names_until_ms; /* expiry of its entries in the kernel's cache */
+    /* The kernel's lookup count. */
+    uint64_t lookups SAVED_AS(lookups) RECOVERED;
+    uint64_t found_in SAVED_AS(found_in); /* see struct inode_info */
+    uint32_t refs REBUILT;                /* inode_get() minus inode_put() */
+    uint32_t generation;                  /* see struct inode_info */
+    uint32_t n_open REBUILT;              /* handles */
+    uint32_t n_changing TRANSIENT;        /* local changes in progress */
+    uint32_t n_removing TRANSIENT;        /* of those, removals of a name */
+    uint32_t n_committing TRANSIENT;      /* of those, commits of data */
+    uint32_t n_deferred REBUILT;          /* changes not yet at the shard */
+    uint32_t n_owned_uses TRANSIENT;      /* see inode_begin_owned() */
+    /* Last cacheable reply of attr; 0: never. */
+    int64_t attr_exported_ms RECOVERED;
+    int64_t attr_expires_ms RECOVERED; /* see may_have_attr_locked() */
+    int64_t named_until_ms REBUILT;    /* expiry of its names in the kernel */
+    /* Expiry of its entries in the kernel's cache. */
+    int64_t names_until_ms RECOVERED;
     int64_t contended_until_ms HINT;   /* until then, no entries are cached */
     uint64_t uncontended_version HINT; /* data version before the contention */
     inode_stamp recalled CACHED;       /* last recall of its shared lease */
@@ -165,7 +170,7 @@ struct inode {
     uint64_t own_epoch CACHED;      /* the table's, if owned: see inode_own() */
     state_id attr_state CACHED;     /* enum inode_attr_state */
     state_id own_state CACHED;      /* enum inode_own_state */
-    state_id link_state;            /* enum inode_link_state */
+    state_id link_state RECOVERED;  /* enum inode_link_state */
     state_id file_state REBUILT;    /* enum inode_file_state */
     state_id kernel_state REBUILT;  /* enum inode_kernel_state */
     uint8_t draining_shard TRANSIENT; /* whose n_draining counts it */

@@ -44,7 +44,7 @@ struct inode_pages_hooks {
     /* Refresh the inode's attributes from its shard. Errors: -ENOENT the inode
      * no longer exists; any other is retried. */
     int (*revalidate)(void *context, struct inode *inode);
-    void *context; /* borrowed until inode_pages_join() */
+    void *context REBUILT; /* borrowed until inode_pages_join() */
 };
 
 /* Start the scanner. Until then nothing is invalidated.

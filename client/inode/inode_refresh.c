@@ -55,29 +55,29 @@
 #define LAST_PAGE_MS 100
 
 struct pages_waiter {
-    struct pages_waiter *next;
+    struct pages_waiter *next TRANSIENT;
     void (*done)(const void *argument);
-    max_align_t argument[];
-} TRANSIENT;
+    max_align_t argument[] TRANSIENT;
+};
 
 /* Revalidations at one shard, so that an unreachable shard delays no other. */
 struct pages_queue {
-    struct inode_table *table;  /* borrowed */
-    SLIST_HEAD(, inode) inodes; /* counted */
-    struct worker worker;       /* started on first use */
-    bool has_thread;
-} TRANSIENT;
+    struct inode_table *table TRANSIENT;  /* borrowed */
+    SLIST_HEAD(, inode) inodes TRANSIENT; /* counted */
+    struct worker worker;                 /* started on first use */
+    bool has_thread TRANSIENT;
+};
 
 /* Guarded by the table's lock, but for `hooks` and `scanner`. */
 struct pages_worker {
-    struct inode_pages_hooks hooks;
+    struct inode_pages_hooks hooks REBUILT;
     struct worker scanner;
-    pthread_cond_t changed;     /* a thread has made progress */
-    LIST_HEAD(, inode) watched; /* counted; only scan() removes */
-    unsigned n_invalidating;
-    bool is_stopped;
-    struct pages_queue queues[SHARDS_MAX];
-} REBUILT;
+    pthread_cond_t changed;             /* a thread has made progress */
+    LIST_HEAD(, inode) watched REBUILT; /* counted; only scan() removes */
+    unsigned n_invalidating REBUILT;
+    bool is_stopped REBUILT;
+    struct pages_queue queues[SHARDS_MAX] REBUILT;
+};
 
 /* ---------------------------------------------------------------- watching */
 

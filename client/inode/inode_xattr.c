@@ -25,11 +25,11 @@ enum entry_state {
 };
 
 struct inode_xattr_entry {
-    struct inode_xattr_entry *next; /* owned */
-    enum entry_state state;
-    size_t size;  /* of the value; 0 unless ENTRY_VALUE */
-    char bytes[]; /* the value, then the NUL-terminated name */
-} CACHED;
+    struct inode_xattr_entry *next CACHED; /* owned */
+    enum entry_state state CACHED;
+    size_t size CACHED;  /* of the value; 0 unless ENTRY_VALUE */
+    char bytes[] CACHED; /* the value, then the NUL-terminated name */
+};
 
 static const char *name_of(const struct inode_xattr_entry *entry)
 {

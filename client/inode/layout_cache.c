@@ -56,40 +56,45 @@
 struct entry {
     struct hash_link link;
     TAILQ_ENTRY(entry) by_age;
-    Gabion__GetLayoutReply *layout; /* owned; NULL: it has not arrived yet */
-    size_t size;                    /* of `layout` */
-    int64_t due_ms;                 /* readers wait for it until then */
-    uint64_t expected_end;          /* its data is read ahead up to here */
-} CACHED;
+    /* Owned; NULL: it has not arrived yet. */
+    Gabion__GetLayoutReply *layout CACHED;
+    size_t size CACHED;           /* of `layout` */
+    int64_t due_ms CACHED;        /* readers wait for it until then */
+    uint64_t expected_end CACHED; /* its data is read ahead up to here */
+};
 
 /* The files that may be read next, in that order. */
 struct candidates {
-    size_t n;
-    size_t next; /* the first one that has not been used */
-    uint64_t inos[CANDIDATES_MAX];
-} CACHED;
+    size_t n CACHED;
+    size_t next CACHED; /* the first one that has not been used */
+    uint64_t inos[CANDIDATES_MAX] CACHED;
+};
 
 struct layout_cache {
-    struct layout_cache_config config;
-    struct thread_pool *pool; /* owned: runs batches */
-    pthread_mutex_t lock;     /* guards what follows */
-    pthread_cond_t arrived;   /* a batch has ended */
-    _Atomic size_t credit;
-    struct hash_table by_ino;
-    TAILQ_HEAD(, entry) unused; /* owned; the oldest first */
-    size_t size;                /* of `unused` */
-    uint64_t taken[TAKEN_MAX];  /* by hash: files not to prefetch again yet */
+    struct layout_cache_config config CACHED;
+    struct thread_pool *pool CACHED; /* owned: runs batches */
+    pthread_mutex_t lock;            /* guards what follows */
+    pthread_cond_t arrived;          /* a batch has ended */
+    _Atomic size_t credit CACHED;
+    struct hash_table by_ino CACHED;
+    TAILQ_HEAD(, entry) unused CACHED; /* owned; the oldest first */
+    size_t size CACHED;                /* of `unused` */
+    /* By hash: files not to prefetch again yet. */
+    uint64_t taken[TAKEN_MAX] CACHED;
     uint64_t
-        renamed[TAKEN_MAX]; /* by hash: files that this client has renamed */
-    unsigned n_paid_renames;
-    bool has_requested;
-    struct candidates plan; /* the latest ones; `next` follows the reader */
-    unsigned streak;
-    unsigned n_until_batches; /* uses before the next background requests */
+        /* By hash: files that this client has renamed. */
+        renamed[TAKEN_MAX] CACHED;
+    unsigned n_paid_renames CACHED;
+    bool has_requested CACHED;
+    /* The latest ones; `next` follows the reader. */
+    struct candidates plan CACHED;
+    unsigned streak CACHED;
+    /* Uses before the next background requests. */
+    unsigned n_until_batches CACHED;
     /* More data is read ahead once so many files or bytes have been used. */
-    size_t n_until_data;
-    uint64_t size_until_data;
-} CACHED;
+    size_t n_until_data CACHED;
+    uint64_t size_until_data CACHED;
+};
 
 /* One request, with the layouts that it prefetches. */
 struct batch {

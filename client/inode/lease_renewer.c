@@ -39,11 +39,11 @@ struct watch {
     struct worker worker;
     /* Guarded by lease_renewer.lock. */
     bool is_running REBUILT;
-    enum state state;
-    uint64_t session REBUILT;    /* that holds the leases; 0: none */
-    uint64_t acked REBUILT;      /* RenewSharesRequest.acked */
-    int64_t until_ms REBUILT;    /* end of the term; clock_boot_ms() */
-    int64_t recall_all_until_ms; /* clock_mono_ms() */
+    enum state state RECOVERED;
+    uint64_t session REBUILT; /* that holds the leases; 0: none */
+    uint64_t acked REBUILT;   /* RenewSharesRequest.acked */
+    int64_t until_ms REBUILT; /* end of the term; clock_boot_ms() */
+    int64_t recall_all_until_ms RECOVERED; /* clock_mono_ms() */
 };
 
 struct lease_renewer {

@@ -37,7 +37,7 @@ struct lease_renewer_config {
     /* Whether the mount has an exclusive lease from the shard. */
     bool (*has_exclusive)(void *context, uint32_t shard);
     void *context;
-} REBUILT;
+};
 
 /* Errors: -ENOMEM */
 MUST_CHECK int lease_renewer_new(const struct lease_renewer_config *config,

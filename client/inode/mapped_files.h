@@ -18,23 +18,23 @@
 struct inode_table;
 
 struct mapped_file {
-    uint64_t ino; /* 0: the entry is free */
-    uint64_t first_version;
-    uint64_t last_version;
-    int64_t until_ms; /* of its reports; INT64_MAX while it is open */
-    bool is_shared;
-    char path[MAPPED_PATH_SIZE];
+    uint64_t ino HINT; /* 0: the entry is free */
+    uint64_t first_version HINT;
+    uint64_t last_version HINT;
+    int64_t until_ms HINT; /* of its reports; INT64_MAX while it is open */
+    bool is_shared HINT;
+    char path[MAPPED_PATH_SIZE] HINT;
 };
 
 /* All members are private. */
 struct mapped_files {
     pthread_mutex_t lock; /* guards `files`; before that of the inode table */
-    struct mapped_file files[MAPPED_FILES_MAX];
+    struct mapped_file files[MAPPED_FILES_MAX] HINT;
     /* The last report. */
-    Gabion__MappedFile messages[MAPPED_FILES_MAX];
-    Gabion__MappedFile *list[MAPPED_FILES_MAX];
-    char paths[MAPPED_FILES_MAX][MAPPED_PATH_SIZE];
-} HINT;
+    Gabion__MappedFile messages[MAPPED_FILES_MAX] HINT;
+    Gabion__MappedFile *list[MAPPED_FILES_MAX] HINT;
+    char paths[MAPPED_FILES_MAX][MAPPED_PATH_SIZE] HINT;
+};
 
 void mapped_files_init(struct mapped_files *mapped);
 

@@ -11,28 +11,29 @@
 
 /* Zero it. All functions may be called without announcer_start(). */
 struct announcer {
-    struct leases *leases;           /* borrowed; may be NULL */
-    struct session *_Atomic session; /* borrowed; NULL: not started */
-    struct file_store *files;        /* borrowed */
+    struct leases *leases HINT;           /* borrowed; may be NULL */
+    struct session *_Atomic session HINT; /* borrowed; NULL: not started */
+    struct file_store *files HINT;        /* borrowed */
     struct worker worker;
-    _Atomic size_t n_changes; /* since the last write-back began */
-    _Atomic int64_t first_ms; /* of the first of those */
-    int64_t due_ms;           /* the worker's: of the next write-back */
-    int64_t open_due_ms;      /* of the next one that includes open files */
+    _Atomic size_t n_changes HINT; /* since the last write-back began */
+    _Atomic int64_t first_ms HINT; /* of the first of those */
+    int64_t due_ms HINT;           /* the worker's: of the next write-back */
+    int64_t open_due_ms HINT; /* of the next one that includes open files */
 
     pthread_mutex_t flush_lock; /* for announcer_flush(); taken before `lock` */
     pthread_mutex_t lock;       /* guards all below */
     pthread_cond_t changed;
-    uint64_t *closed; /* owned: inodes, in the order of their closes */
-    size_t n_closed;
-    size_t n_ready; /* the first of those, which the present flush reports */
-    const uint64_t *sending; /* borrowed: those of the op in flight */
-    size_t n_sending;
+    uint64_t *closed HINT; /* owned: inodes, in the order of their closes */
+    size_t n_closed HINT;
+    /* The first of those, which the present flush reports. */
+    size_t n_ready HINT;
+    const uint64_t *sending HINT; /* borrowed: those of the op in flight */
+    size_t n_sending HINT;
     struct {
-        uint64_t ino;
-        int64_t until_ms;
-    } flushes[ANNOUNCER_FLUSHES]; /* see announcer_note_flush() */
-} HINT;
+        uint64_t ino HINT;
+        int64_t until_ms HINT;
+    } flushes[ANNOUNCER_FLUSHES] HINT; /* see announcer_note_flush() */
+};
 
 /* Errors: -EAGAIN no thread */
 MUST_CHECK int announcer_start(struct announcer *announcer,

@@ -32,18 +32,19 @@ enum lease_kind {
 
 /* A lease as granted by its shard. */
 struct lease_grant {
-    Gabion__Attr attr;         /* of the inode, when granted */
-    inode_stamp request_stamp; /* taken before the request */
-    uint64_t session;          /* the holder */
-} CACHED;
+    Gabion__Attr attr CACHED;         /* of the inode, when granted */
+    inode_stamp request_stamp CACHED; /* taken before the request */
+    uint64_t session CACHED;          /* the holder */
+};
 
 /* The part of a lease that belongs to the thread that takes or returns it. */
 struct lease {
     uint64_t ino SAVED_AS(ino);
-    enum lease_kind kind;
+    enum lease_kind kind RECOVERED;
     bool has_locks REBUILT;
-    bool had_locks;     /* the shard may still have the lease of its locks */
-    bool is_brief HINT; /* its turn ends with the first change */
+    /* The shard may still have the lease of its locks. */
+    bool had_locks RECOVERED;
+    bool is_brief HINT;         /* its turn ends with the first change */
     uint64_t n_changes HINT;    /* counted by lease_table_use() */
     struct inode *inode CACHED; /* counted, to keep a file owned; or NULL */
     /* Owned: of a directory leased ahead; or NULL. */

@@ -48,7 +48,7 @@ struct leases_config {
      * NULL. */
     int (*recalled)(void *context, uint64_t ino);
     void *context;
-} REBUILT;
+};
 
 /* Errors: -ENOMEM, -EAGAIN no thread */
 MUST_CHECK int leases_new(const struct leases_config *config,

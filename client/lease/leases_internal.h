@@ -17,15 +17,16 @@
 
 /* See lease_policy.c. */
 struct lease_history {
-    uint64_t ino;
-    uint64_t run_length;
-    int64_t changed_ms;
-    int64_t contended_until_ms;
-    int64_t read_until_ms; /* see leases_note_read() */
-    uint32_t n_skips;      /* changes to make without the lease */
-    uint32_t n_skipped;
-    bool was_written; /* locks: the last turn has ended with buffered writes */
-} HINT;
+    uint64_t ino HINT;
+    uint64_t run_length HINT;
+    int64_t changed_ms HINT;
+    int64_t contended_until_ms HINT;
+    int64_t read_until_ms HINT; /* see leases_note_read() */
+    uint32_t n_skips HINT;      /* changes to make without the lease */
+    uint32_t n_skipped HINT;
+    /* Locks: the last turn has ended with buffered writes. */
+    bool was_written HINT;
+};
 
 /* How long a call waits for another request of this mount for the inode. */
 #define LEASE_SETTLE_MS 1000
@@ -35,42 +36,42 @@ struct lease_history {
 
 /* The thread that returns the leases that one shard has recalled. */
 struct lease_returner {
-    struct leases *leases; /* borrowed */
-    uint32_t shard;
+    struct leases *leases REBUILT; /* borrowed */
+    uint32_t shard REBUILT;
     struct worker worker;
-    bool is_running; /* guarded by the leases' lock */
-} REBUILT;
+    bool is_running REBUILT; /* guarded by the leases' lock */
+};
 
 /* State of the flush of local changes to the shards. One thread flushes, in
  * rounds. Other threads wait for a round that began after their request. */
 struct flush_state {
     pthread_cond_t done; /* signaled after a round and on stop */
-    uint64_t n_begun;
-    uint64_t n_done;
-    int64_t since_ms; /* start of the last round; clock_mono_ms() */
-    int rc;           /* result of the last round */
-    bool is_wanted;   /* a thread is waiting for the next round */
-    uint32_t shard;   /* to flush in the next round; UINT32_MAX: all */
-} TRANSIENT;
+    uint64_t n_begun TRANSIENT;
+    uint64_t n_done TRANSIENT;
+    int64_t since_ms TRANSIENT; /* start of the last round; clock_mono_ms() */
+    int rc TRANSIENT;           /* result of the last round */
+    bool is_wanted TRANSIENT;   /* a thread is waiting for the next round */
+    uint32_t shard TRANSIENT; /* to flush in the next round; UINT32_MAX: all */
+};
 
 /* Files with buffered data that only a directory's lease covers, whose local
  * state has ended. */
 struct uncovered_files {
     pthread_mutex_t lock;
-    uint64_t *inos; /* owned */
-    size_t n;
-} REBUILT;
+    uint64_t *inos REBUILT; /* owned */
+    size_t n REBUILT;
+};
 
 /* See lease_locks.h. */
 struct covered_locks {
-    pthread_mutex_t lock; /* guards the next two */
-    uint64_t *inos;       /* owned: the files that have covered locks */
-    size_t n;
+    pthread_mutex_t lock;   /* guards the next two */
+    uint64_t *inos REBUILT; /* owned: the files that have covered locks */
+    size_t n REBUILT;
     /* The covers that have ended in each shard, and how many of them had ended
      * before the last file_store_hand_over(). */
-    _Atomic uint64_t n_unlocks[SHARDS_MAX];
-    _Atomic uint64_t n_handed_over[SHARDS_MAX];
-} REBUILT;
+    _Atomic uint64_t n_unlocks[SHARDS_MAX] REBUILT;
+    _Atomic uint64_t n_handed_over[SHARDS_MAX] REBUILT;
+};
 
 struct leases {
     struct leases_config config REBUILT;

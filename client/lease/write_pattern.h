@@ -13,11 +13,11 @@
 #include "client/ledger/handover_marks.h"
 
 struct write_pattern {
-    struct byte_set span;  /* of the writes since the last long block */
-    struct byte_set block; /* the current one; its stride and length describe
-                              the one before */
-    bool is_regular;       /* they also describe the one before that */
-} HINT;
+    struct byte_set span HINT;  /* of the writes since the last long block */
+    struct byte_set block HINT; /* the current one; its stride and length
+                              describe the one before */
+    bool is_regular HINT;       /* they also describe the one before that */
+};
 
 /* Record a write of at least one byte. Returns the bytes to lease for it, which
  * include its own. */

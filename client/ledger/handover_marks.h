@@ -1,8 +1,8 @@
 /* Why a member needs no place in a handover (docs/design/handover.md).
  *
  * The test `handover_state` requires one of these marks after the name of each
- * long-lived member or static variable that is not both saved and loaded. After
- * the closing brace of a struct, a mark covers all that the struct has. */
+ * long-lived member or static variable that is not saved, recorded in the
+ * ledger and loaded. */
 #pragma once
 
 #ifndef HANDOVER_MARK /* only that test defines it */
@@ -21,6 +21,10 @@
 
 /* It only tunes a heuristic or a timer, or feeds a report. */
 #define HINT HANDOVER_MARK("hint")
+
+/* An upgrade carries it, but the ledger does not. The successor of a crash
+ * derives it from other records, or assumes the worst. */
+#define RECOVERED HANDOVER_MARK("recovered")
 
 /* It is carried in this field of proto/handover.proto, but through a helper
  * function, so that the test cannot see that. */

@@ -110,8 +110,8 @@ void ledger_limit_spare(struct ledger *ledger, size_t size);
 
 /* Shared memory for a system call to fill. It has no checksum yet. */
 struct ledger_buffer {
-    uint8_t *bytes;
-    size_t capacity;
+    uint8_t *bytes REBUILT;
+    size_t capacity REBUILT;
 };
 
 /* Take a buffer of at least `size` bytes. Its pages are mapped, and its first

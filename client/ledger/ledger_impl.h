@@ -42,10 +42,10 @@
 typedef _Atomic uint64_t ledger_word;
 
 struct ledger_header {
-    uint64_t magic;
-    ledger_word end;
-    ledger_word version; /* its low bits */
-    ledger_word n_faults;
+    uint64_t magic REBUILT;
+    ledger_word end REBUILT;
+    ledger_word version REBUILT; /* its low bits */
+    ledger_word n_faults REBUILT;
 };
 
 enum slot_state {
@@ -56,52 +56,53 @@ enum slot_state {
 
 /* What a slot's checksum covers after the bytes. */
 struct slot_label {
-    uint64_t version;
-    uint64_t major;
-    uint64_t minor;
-    uint32_t table;
-    uint32_t size;
+    uint64_t version REBUILT;
+    uint64_t major REBUILT;
+    uint64_t minor REBUILT;
+    uint32_t table REBUILT;
+    uint32_t size REBUILT;
 };
 
 struct slot {
-    ledger_word state; /* the size class << 8 | enum slot_state */
-    uint64_t checksum;
-    struct slot_label label;
-    uint8_t bytes[];
+    ledger_word state REBUILT; /* the size class << 8 | enum slot_state */
+    uint64_t checksum REBUILT;
+    struct slot_label label REBUILT;
+    uint8_t bytes[] REBUILT;
 };
 
 /* This process's description of a slot. */
 struct slot_entry {
-    struct ledger_buffer buffer; /* first member */
-    struct slot *slot;           /* in the mapping */
-    struct slot_label label;     /* if it is live */
-    struct hash_link link;       /* if it is live */
+    struct ledger_buffer buffer REBUILT; /* first member */
+    struct slot *slot REBUILT;           /* in the mapping */
+    struct slot_label label REBUILT;     /* if it is live */
+    struct hash_link link;               /* if it is live */
     SLIST_ENTRY(slot_entry) next;
-    state_id state; /* enum slot_state; 0: it has none yet */
-    unsigned size_class;
-    unsigned n_lent;       /* while it is lent, it is in no list */
-    struct ledger *lender; /* borrowed */
-    size_t n_mapped;       /* bytes whose pages this process has written to */
-} REBUILT;
+    state_id state REBUILT; /* enum slot_state; 0: it has none yet */
+    unsigned size_class REBUILT;
+    unsigned n_lent REBUILT;       /* while it is lent, it is in no list */
+    struct ledger *lender REBUILT; /* borrowed */
+    size_t n_mapped REBUILT; /* bytes whose pages this process has written to */
+};
 
 SLIST_HEAD(slot_list, slot_entry);
 
 struct ledger {
-    int fd;                       /* borrowed */
-    struct ledger_header *header; /* owned: the start of the mapping */
-    const char *damage;           /* static; or NULL */
-    size_t capacity;              /* of the mapping */
-    _Atomic size_t spare_size_max;
+    int fd REBUILT;                       /* borrowed */
+    struct ledger_header *header REBUILT; /* owned: the start of the mapping */
+    const char *damage REBUILT;           /* static; or NULL */
+    size_t capacity REBUILT;              /* of the mapping */
+    _Atomic size_t spare_size_max REBUILT;
     pthread_mutex_t lock; /* guards all below */
-    size_t file_size;
-    size_t end;
-    uint64_t version;
-    struct hash_table live[LEDGER_N_INDEXES];   /* owned, by key */
-    struct slot_list free[LEDGER_N_CLASSES];    /* owned */
-    struct slot_list trimmed[LEDGER_N_CLASSES]; /* owned: free, without pages */
-    size_t spare_size;          /* of the slots in `free` that can be trimmed */
-    struct slot_list inherited; /* owned: buffers */
-} REBUILT;
+    size_t file_size REBUILT;
+    size_t end REBUILT;
+    uint64_t version REBUILT;
+    struct hash_table live[LEDGER_N_INDEXES] REBUILT; /* owned, by key */
+    struct slot_list free[LEDGER_N_CLASSES] REBUILT;  /* owned */
+    /* Owned: free, without pages. */
+    struct slot_list trimmed[LEDGER_N_CLASSES] REBUILT;
+    size_t spare_size REBUILT; /* of the slots in `free` that can be trimmed */
+    struct slot_list inherited REBUILT; /* owned: buffers */
+};
 
 static inline size_t ledger_class_size(unsigned size_class)
 {

@@ -36,7 +36,7 @@ struct file_locks_config {
     struct file_store *files; /* to be fenced; may be NULL */
     struct inode_table *inodes;
     struct ledger *ledger; /* may be NULL */
-} REBUILT;
+};
 
 /* Errors: -ENOMEM, -EAGAIN no thread */
 MUST_CHECK int file_locks_new(const struct file_locks_config *config,
@@ -49,8 +49,8 @@ void file_locks_free(struct file_locks *locks); /* NULL is allowed */
 
 /* An open file through which locks are taken. Its owner zeroes it. */
 struct file_lock_holder {
-    _Atomic bool has_locks; /* private */
-    _Atomic bool is_lost;
+    _Atomic bool has_locks RECOVERED; /* private */
+    _Atomic bool is_lost RECOVERED;
     /* While it is set, the loss of the holder's locks does not fence
      * the file. The owner clears it, then tests is_lost. */
     _Atomic bool is_idle REBUILT;
@@ -59,10 +59,10 @@ struct file_lock_holder {
 
 /* The state of a file when a lock on it was granted. */
 struct file_lock_grant {
-    uint64_t session;          /* that holds the lock */
-    inode_stamp request_stamp; /* see inode_cache_attr() */
-    Gabion__Attr attr;
-} TRANSIENT;
+    uint64_t session TRANSIENT;          /* that holds the lock */
+    inode_stamp request_stamp TRANSIENT; /* see inode_cache_attr() */
+    Gabion__Attr attr TRANSIENT;
+};
 
 /* Acquire, change or release (FILE_LOCK_NONE) a lock, without waiting for other
  * owners. `ret_view` describes the file if other mounts may have locked it
@@ -95,12 +95,13 @@ MUST_CHECK int file_locks_find(struct file_locks *locks,
 /* A blocked lock request. */
 struct file_lock_wait {
     TAILQ_ENTRY(file_lock_wait) link; /* private */
-    int64_t due_ms;                   /* private: time of the next attempt */
-    int64_t pause_ms;                 /* private: backoff after that attempt */
-    inode_stamp watched; /* private: of the shared lease that wakes it, or 0 */
-    bool is_queued;      /* private: the shard may have a place for it */
-    Gabion__LockFile lock;
-    struct file_lock_holder *holder; /* borrowed */
+    int64_t due_ms TRANSIENT;         /* private: time of the next attempt */
+    int64_t pause_ms TRANSIENT;       /* private: backoff after that attempt */
+    /* Private: of the shared lease that wakes it, or 0. */
+    inode_stamp watched TRANSIENT;
+    bool is_queued TRANSIENT; /* private: the shard may have a place for it */
+    Gabion__LockFile lock TRANSIENT;
+    struct file_lock_holder *holder TRANSIENT; /* borrowed */
     /* Whether the request has been cancelled. The worker calls this repeatedly,
      * before it retries the lock. */
     bool (*is_cancelled)(struct file_lock_wait *wait);
@@ -111,7 +112,7 @@ struct file_lock_wait {
     void (*done)(struct file_lock_wait *wait,
                  int rc,
                  const struct file_lock_grant *view);
-} TRANSIENT;
+};
 
 /* Wait for the lock in the background. The caller owns `wait`,
  * which must stay valid until the worker calls done(). */

@@ -51,11 +51,11 @@ struct leased_file {
 
 /* A file's recent grants by the shard, and recalls. */
 struct lock_run {
-    uint64_t ino;
-    uint64_t length;
-    int64_t last_ms;
-    bool has_waited; /* the last grant came from the queue */
-} HINT;
+    uint64_t ino HINT;
+    uint64_t length HINT;
+    int64_t last_ms HINT;
+    bool has_waited HINT; /* the last grant came from the queue */
+};
 
 #define LOCK_RUNS 64u
 

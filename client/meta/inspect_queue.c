@@ -19,11 +19,11 @@ enum waiter_state {
 /* One call of inspect_queue_run(), on its thread's stack. */
 struct inspect_waiter {
     TAILQ_ENTRY(inspect_waiter) link;
-    Gabion__InodeQuery *query; /* borrowed */
+    Gabion__InodeQuery *query TRANSIENT; /* borrowed */
     pthread_cond_t wake;
-    enum waiter_state state;
-    int rc;
-    Gabion__InodeInfo *info; /* owned, if `rc` is 0 */
+    enum waiter_state state TRANSIENT;
+    int rc TRANSIENT;
+    Gabion__InodeInfo *info TRANSIENT; /* owned, if `rc` is 0 */
 };
 
 void inspect_queue_init(struct inspect_queue *queue, struct meta_client *meta)

@@ -15,16 +15,17 @@
 #include "client/meta/meta_client.h"
 
 struct inspect_shard {
-    TAILQ_HEAD(, inspect_waiter) waiters; /* those in state WAITER_QUEUED */
-    unsigned n_in_flight;
+    /* Those in state WAITER_QUEUED. */
+    TAILQ_HEAD(, inspect_waiter) waiters TRANSIENT;
+    unsigned n_in_flight TRANSIENT;
 };
 
 /* All members are private. */
 struct inspect_queue {
-    struct meta_client *meta; /* borrowed */
-    pthread_mutex_t lock;     /* guards `shards` and the waiters' states */
-    struct inspect_shard shards[SHARDS_MAX];
-} TRANSIENT;
+    struct meta_client *meta TRANSIENT; /* borrowed */
+    pthread_mutex_t lock; /* guards `shards` and the waiters' states */
+    struct inspect_shard shards[SHARDS_MAX] TRANSIENT;
+};
 
 /* `meta` is borrowed. The queue needs no closing. */
 void inspect_queue_init(struct inspect_queue *queue, struct meta_client *meta);

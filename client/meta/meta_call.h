@@ -20,15 +20,17 @@
 
 /* State shared by all calls: see meta_client_config. */
 struct meta_caller {
-    struct rpc_client *rpc;      /* borrowed */
-    struct shard_routes *routes; /* owned by the creator of this struct */
-    _Atomic int64_t fastest_ms;  /* 1 + the fastest call so far; 0: none */
-    int64_t timeout_ms;
-    bool hard;
-    _Atomic bool stopping; /* no more retries */
-    _Atomic bool refusing; /* see meta_client_refuse_calls() */
+    struct rpc_client *rpc REBUILT; /* borrowed */
+    /* Owned by the creator of this struct. */
+    struct shard_routes *routes REBUILT;
+    /* 1 + the fastest call so far; 0: none. */
+    _Atomic int64_t fastest_ms REBUILT;
+    int64_t timeout_ms REBUILT;
+    bool hard REBUILT;
+    _Atomic bool stopping REBUILT; /* no more retries */
+    _Atomic bool refusing REBUILT; /* see meta_client_refuse_calls() */
     bool (*is_interrupted)(void);
-} REBUILT;
+};
 
 struct meta_call {
     uint32_t shard;

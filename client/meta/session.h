@@ -113,7 +113,7 @@ struct session_config {
      * them takes about a second. May be NULL. */
     const uint32_t *ops_max;
     struct unsaved *unsaved; /* borrowed, for the deferred ops; may be NULL */
-} REBUILT;
+};
 
 /* Register the mount and start the worker.
  * Errors: those of meta_client_submit(), -EAGAIN no thread; with the reason in
@@ -178,9 +178,10 @@ uint64_t session_op_changed_ino(const Gabion__Op *op);
 
 /* The result of an op. */
 struct session_result {
-    Gabion__SubmitReply *reply; /* owned; NULL after an error */
-    const Gabion__OpResult *op; /* borrowed from reply; NULL after an error */
-} TRANSIENT;
+    Gabion__SubmitReply *reply TRANSIENT; /* owned; NULL after an error */
+    /* Borrowed from reply; NULL after an error. */
+    const Gabion__OpResult *op TRANSIENT;
+};
 
 /* Submit one op to the shard of `ino`. The op is applied exactly once, and is
  * durable when the shard replies. Deferred ops are sent first only if they

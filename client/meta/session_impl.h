@@ -20,30 +20,32 @@
 /* A range of the sequence part of inode numbers, valid for any slot of the
  * shard. */
 struct ino_range {
-    uint64_t next; /* next to assign */
-    uint64_t end;  /* exclusive */
+    uint64_t next CACHED; /* next to assign */
+    uint64_t end CACHED;  /* exclusive */
     /* Under which it was reserved. A slot that arrives later may have inodes
      * with these numbers. */
-    uint64_t slots_version;
-} CACHED;
+    uint64_t slots_version CACHED;
+};
 
 TAILQ_HEAD(deferred_queue, deferred);
 
 /* The latest diversion of a shard to another shard's queue: see
  * session_divert.c. */
 struct session_diversion {
-    uint32_t carrier;
-    size_t n_ops;   /* in the carrier's queue, once per inode in this shard */
-    uint64_t first; /* order of the op that began the diversion */
-    uint64_t last; /* order of its latest op; 0: the shard was never diverted */
-} REBUILT;
+    uint32_t carrier REBUILT;
+    /* In the carrier's queue, once per inode in this shard. */
+    size_t n_ops REBUILT;
+    uint64_t first REBUILT; /* order of the op that began the diversion */
+    /* Order of its latest op; 0: the shard was never diverted. */
+    uint64_t last REBUILT;
+};
 
 /* The latest run of heartbeats with the same outcome; clock_mono_ms(). */
 struct session_beats {
-    bool are_missed;
-    int64_t first_ms;
-    int64_t last_ms;
-} HINT;
+    bool are_missed HINT;
+    int64_t first_ms HINT;
+    int64_t last_ms HINT;
+};
 
 /* The turn of the open shard: see session_order.h. Times: clock_mono_ms(). */
 struct session_turn {

@@ -29,12 +29,12 @@
 #define NAME_SIZE 34u
 
 struct session_marker {
-    DIR *list;  /* owned */
-    int folder; /* borrowed from `list` */
-    int file;   /* locked; -1: none */
-    uint64_t cluster;
-    char name[NAME_SIZE];
-} REBUILT;
+    DIR *list REBUILT;  /* owned */
+    int folder REBUILT; /* borrowed from `list` */
+    int file REBUILT;   /* locked; -1: none */
+    uint64_t cluster REBUILT;
+    char name[NAME_SIZE] REBUILT;
+};
 
 static void name_of(uint64_t cluster, uint64_t number, char ret_name[NAME_SIZE])
 {

@@ -11,6 +11,8 @@
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* How long a node that has failed is skipped as a leader. */
 #define SKIP_MS 1000
 
@@ -20,11 +22,12 @@
 
 /* A node that has replicas. */
 struct node {
-    uint32_t id;
-    struct rpc_peer *peer; /* borrowed from the rpc client */
-    uint64_t reply_stamp;  /* its last reply, on the routes' clock; 0: never */
-    bool is_failing;       /* timed out, and has not replied since */
-    int64_t failed_ms;     /* its last timeout; clock_mono_ms() */
+    uint32_t id REBUILT;
+    struct rpc_peer *peer REBUILT; /* borrowed from the rpc client */
+    /* Its last reply, on the routes' clock; 0: never. */
+    uint64_t reply_stamp REBUILT;
+    bool is_failing REBUILT;   /* timed out, and has not replied since */
+    int64_t failed_ms REBUILT; /* its last timeout; clock_mono_ms() */
 };
 
 /* Why a replica is the presumed leader. */
@@ -36,31 +39,32 @@ enum reason {
 
 /* One shard and its presumed leader. */
 struct route {
-    struct node *replicas[REPLICAS_MAX]; /* borrowed from the table */
-    size_t n_replicas;
-    size_t leader;              /* index into replicas */
-    uint64_t leader_generation; /* generation of the presumed leader */
-    enum reason reason;
-    bool has_timed_out; /* a call has, and no leader has replied since */
+    struct node *replicas[REPLICAS_MAX] REBUILT; /* borrowed from the table */
+    size_t n_replicas REBUILT;
+    size_t leader REBUILT;              /* index into replicas */
+    uint64_t leader_generation REBUILT; /* generation of the presumed leader */
+    enum reason reason REBUILT;
+    /* A call has, and no leader has replied since. */
+    bool has_timed_out REBUILT;
 };
 
 /* The routes derived from one cluster map. */
 struct table {
-    struct node *nodes; /* owned, in the map's order */
-    size_t n_nodes;
-    struct route *routes; /* owned, by shard */
+    struct node *nodes REBUILT; /* owned, in the map's order */
+    size_t n_nodes REBUILT;
+    struct route *routes REBUILT; /* owned, by shard */
 };
 
 struct shard_routes {
-    struct rpc_client *rpc; /* borrowed */
+    struct rpc_client *rpc REBUILT; /* borrowed */
     pthread_mutex_t lock;
     /* Written under lock, and read atomically without it. */
-    size_t n_shards;
-    uint16_t slot_shard[METADATA_SLOTS];
+    size_t n_shards REBUILT;
+    uint16_t slot_shard[METADATA_SLOTS] REBUILT;
     /* Guarded by lock. */
-    uint64_t slots_version;
-    struct table table;
-    uint64_t clock; /* ticks on each request and each reply */
+    uint64_t slots_version REBUILT;
+    struct table table REBUILT;
+    uint64_t clock REBUILT; /* ticks on each request and each reply */
 };
 
 /* ------------------------------------------------------------------ the map */

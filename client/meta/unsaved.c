@@ -11,7 +11,7 @@
 
 struct entry {
     struct hash_link link;
-    uint64_t ino SAVED_AS(lost_ino);
+    uint64_t ino SAVED_AS(lost_ino) RECOVERED;
     bool is_inherited REBUILT;
 };
 

@@ -27,45 +27,48 @@
 
 /* Limits the recalls in a directory. Validity does not depend on it. */
 struct inspect_directory {
-    uint64_t ino;
-    inode_stamp leased; /* of the last request that got a lease; 0: none */
-    int64_t paused_until_ms;
-} CACHED;
+    uint64_t ino CACHED;
+    /* Of the last request that got a lease; 0: none. */
+    inode_stamp leased CACHED;
+    int64_t paused_until_ms CACHED;
+};
 
 /* A name that has been queried, and possibly its result. */
 struct inspect_entry {
     struct hash_link link;
     TAILQ_ENTRY(inspect_entry) lru_link;
-    uint64_t parent;
-    uint64_t ino;      /* of the result */
-    inode_stamp stamp; /* of the request for the result */
+    uint64_t parent CACHED;
+    uint64_t ino CACHED;      /* of the result */
+    inode_stamp stamp CACHED; /* of the request for the result */
     /* For INSPECT_CACHE_SELF. The subdirectories of one listing would displace
      * each other from inspect_cache.directories. */
-    struct inspect_directory self;
-    bool has_layout;
-    size_t name_size;
-    size_t result_size; /* 0: there is no result */
-    uint8_t bytes[];    /* the name, then the encoded InodeInfo */
-} CACHED;
+    struct inspect_directory self CACHED;
+    bool has_layout CACHED;
+    size_t name_size CACHED;
+    size_t result_size CACHED; /* 0: there is no result */
+    uint8_t bytes[] CACHED;    /* the name, then the encoded InodeInfo */
+};
 
 /* This client's changes of all names whose hashes select the fence. A result is
  * not stored if its query has overlapped one of them. */
 struct inspect_fence {
-    unsigned n_changing;
-    inode_stamp ended;
-} CACHED;
+    unsigned n_changing CACHED;
+    inode_stamp ended CACHED;
+};
 
 struct inspect_cache {
-    struct inode_table *inodes; /* borrowed */
-    size_t size_max;
+    struct inode_table *inodes CACHED; /* borrowed */
+    size_t size_max CACHED;
     pthread_mutex_t lock; /* guards all below */
-    size_t size;
-    int64_t in_doubt_until_ms; /* an abandoned op may be applied until then */
-    struct hash_table entries; /* by parent and name */
-    TAILQ_HEAD(, inspect_entry) lru; /* owned, least recently used first */
-    struct inspect_fence fences[N_FENCES];
-    struct inspect_directory directories[N_DIRECTORIES];
-} CACHED;
+    size_t size CACHED;
+    /* An abandoned op may be applied until then. */
+    int64_t in_doubt_until_ms CACHED;
+    struct hash_table entries CACHED; /* by parent and name */
+    /* Owned, least recently used first. */
+    TAILQ_HEAD(, inspect_entry) lru CACHED;
+    struct inspect_fence fences[N_FENCES] CACHED;
+    struct inspect_directory directories[N_DIRECTORIES] CACHED;
+};
 
 int inspect_cache_new(struct inode_table *inodes,
                       size_t size_max,

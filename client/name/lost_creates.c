@@ -17,17 +17,18 @@
 
 struct lost_create {
     LIST_ENTRY(lost_create) link;
-    uint32_t thread;
-    uint64_t hash; /* inode_name_hash(); 0: no further lookup finds it */
-    uint64_t ino;  /* counted by inode_lookup_add() */
-    int64_t until_ms;
+    uint32_t thread TRANSIENT;
+    /* inode_name_hash(); 0: no further lookup finds it. */
+    uint64_t hash TRANSIENT;
+    uint64_t ino TRANSIENT; /* counted by inode_lookup_add() */
+    int64_t until_ms TRANSIENT;
 };
 
 struct lost_creates {
-    struct inode_table *inodes;    /* borrowed */
-    pthread_mutex_t lock;          /* guards the rest */
-    LIST_HEAD(, lost_create) list; /* owned; the latest first */
-} TRANSIENT;
+    struct inode_table *inodes TRANSIENT;    /* borrowed */
+    pthread_mutex_t lock;                    /* guards the rest */
+    LIST_HEAD(, lost_create) list TRANSIENT; /* owned; the latest first */
+};
 
 int lost_creates_new(struct inode_table *inodes,
                      struct lost_creates **ret_creates)

@@ -34,8 +34,8 @@ void name_cache_free(struct name_cache *cache); /* NULL is allowed */
 
 /* What a name refers to. */
 struct name_target {
-    uint64_t ino;  /* 0: the name does not exist */
-    uint32_t type; /* S_IFMT bits */
+    uint64_t ino CACHED;  /* 0: the name does not exist */
+    uint32_t type CACHED; /* S_IFMT bits */
 };
 
 #define NAME_REMOVED ((struct name_target){ 0 })

@@ -18,10 +18,10 @@
 
 /* Attributes from a reply, and any bytes that came with them. */
 struct name_attr {
-    inode_stamp stamp; /* of the request */
-    Gabion__Attr attr;
-    size_t size; /* of `bytes` */
-    uint8_t bytes[];
+    inode_stamp stamp CACHED; /* of the request */
+    Gabion__Attr attr CACHED;
+    size_t size CACHED; /* of `bytes` */
+    uint8_t bytes[] CACHED;
 };
 
 /* An entry is *live* if it has its directory's epoch, and otherwise a hint. */
@@ -29,18 +29,19 @@ struct name_entry {
     struct hash_link link;             /* by inode_name_hash() */
     TAILQ_ENTRY(name_entry) by_cookie; /* if it is live and has a cookie */
     TAILQ_ENTRY(name_entry) by_age;    /* in `pinned` or `unpinned` */
-    struct name_dir *dir;              /* borrowed */
-    struct name_attr *attr;            /* owned, or NULL */
-    struct name_target target;
-    uint64_t cookie;   /* 0: not known */
-    inode_stamp stamp; /* taken before the target was determined */
-    uint64_t epoch;
-    uint64_t predicted; /* cookie, see name_predict.h; 0: none */
-    bool is_pinned;
-    bool is_indexed; /* it is in name_dir.index */
-    bool is_unused;  /* it was prefetched, and no lookup has found it yet */
-    char name[];
-} CACHED;
+    struct name_dir *dir CACHED;       /* borrowed */
+    struct name_attr *attr CACHED;     /* owned, or NULL */
+    struct name_target target CACHED;
+    uint64_t cookie CACHED;   /* 0: not known */
+    inode_stamp stamp CACHED; /* taken before the target was determined */
+    uint64_t epoch CACHED;
+    uint64_t predicted CACHED; /* cookie, see name_predict.h; 0: none */
+    bool is_pinned CACHED;
+    bool is_indexed CACHED; /* it is in name_dir.index */
+    /* It was prefetched, and no lookup has found it yet. */
+    bool is_unused CACHED;
+    char name[] CACHED;
+};
 
 TAILQ_HEAD(name_list, name_entry);
 
@@ -52,71 +53,84 @@ enum name_cover {
 
 /* How programs use a directory, which decides what is prefetched. */
 struct name_usage {
-    int64_t fetched_ms;  /* of the first page; clock_mono_ms() */
-    uint64_t position;   /* cookie that the lookups have reached */
-    uint64_t n_back;     /* lookups in a row that have lowered it a little */
-    uint64_t n_lookups;  /* see struct name_query */
-    uint64_t n_misses;   /* lookups at the shard that have paid for no page */
-    uint64_t page_end;   /* last cookie of the latest page; 0: none follows */
-    uint64_t n_hits;     /* first uses of entries since the last prefetch */
-    uint64_t last_stat;  /* the last inode whose attributes were missing */
-    uint64_t last_child; /* the last subdirectory to want leases ahead */
-    int64_t child_until_ms;   /* for how long that counts */
-    uint64_t last_read;       /* the child in which a file was last read */
-    int64_t walked_until_ms;  /* until then, all of it is likely to be read */
-    int64_t loading_until_ms; /* lookups wait for a page until then */
-    bool was_listed;
-    bool is_used;   /* since the last reply */
-    bool is_unpaid; /* its next use earns credit */
+    int64_t fetched_ms CACHED; /* of the first page; clock_mono_ms() */
+    uint64_t position CACHED;  /* cookie that the lookups have reached */
+    uint64_t n_back CACHED; /* lookups in a row that have lowered it a little */
+    uint64_t n_lookups CACHED; /* see struct name_query */
+    /* Lookups at the shard that have paid for no page. */
+    uint64_t n_misses CACHED;
+    /* Last cookie of the latest page; 0: none follows. */
+    uint64_t page_end CACHED;
+    uint64_t n_hits CACHED; /* first uses of entries since the last prefetch */
+    /* The last inode whose attributes were missing. */
+    uint64_t last_stat CACHED;
+    uint64_t last_child CACHED; /* the last subdirectory to want leases ahead */
+    int64_t child_until_ms CACHED; /* for how long that counts */
+    uint64_t last_read CACHED;     /* the child in which a file was last read */
+    /* Until then, all of it is likely to be read. */
+    int64_t walked_until_ms CACHED;
+    int64_t loading_until_ms CACHED; /* lookups wait for a page until then */
+    bool was_listed CACHED;
+    bool is_used CACHED;   /* since the last reply */
+    bool is_unpaid CACHED; /* its next use earns credit */
 };
 
 struct name_dir {
     struct hash_link link;
     TAILQ_ENTRY(name_dir) by_use; /* if is_queued */
-    bool is_queued;
-    uint64_t ino;
-    uint64_t name_hash; /* of its own entry, if a lookup has fetched it */
+    bool is_queued CACHED;
+    uint64_t ino CACHED;
+    /* Of its own entry, if a lookup has fetched it. */
+    uint64_t name_hash CACHED;
 
-    enum name_cover cover;
-    inode_stamp synced;    /* of the request or lease that made it current */
-    inode_stamp own_stamp; /* it has this client's changes up to then */
-    inode_stamp fence;     /* replies to earlier requests are not stored (N3) */
-    uint64_t version;      /* of the shard's log (N1); 0: none */
-    uint64_t epoch;
-    uint64_t scanned;     /* a cookie (N2) */
-    uint64_t next_cookie; /* as last reported by the shard */
-    uint64_t n_reported;  /* its number of names, as last reported */
+    enum name_cover cover CACHED;
+    /* Of the request or lease that made it current. */
+    inode_stamp synced CACHED;
+    inode_stamp own_stamp CACHED; /* it has this client's changes up to then */
+    /* Replies to earlier requests are not stored (N3). */
+    inode_stamp fence CACHED;
+    uint64_t version CACHED; /* of the shard's log (N1); 0: none */
+    uint64_t epoch CACHED;
+    uint64_t scanned CACHED;     /* a cookie (N2) */
+    uint64_t next_cookie CACHED; /* as last reported by the shard */
+    uint64_t n_reported CACHED;  /* its number of names, as last reported */
 
-    uint64_t next_predicted;    /* `next_cookie` after the deferred ops, or 0 */
-    inode_stamp predicted_from; /* of the request on which that is based */
+    /* `next_cookie` after the deferred ops, or 0. */
+    uint64_t next_predicted CACHED;
+    /* Of the request on which that is based. */
+    inode_stamp predicted_from CACHED;
 
-    struct name_list listed;   /* ascending by cookie */
-    struct name_entry *finger; /* borrowed: the entry that was listed last */
-    struct name_list pinned;   /* owned */
-    struct name_list unpinned; /* owned, oldest first */
+    struct name_list listed CACHED; /* ascending by cookie */
+    /* Borrowed: the entry that was listed last. */
+    struct name_entry *finger CACHED;
+    struct name_list pinned CACHED;   /* owned */
+    struct name_list unpinned CACHED; /* owned, oldest first */
     /* Owned: a sample of `listed`, ascending, for searches far from `finger`.
      */
-    struct name_entry **index;
-    size_t n_indexed;
-    size_t n_listed;
-    size_t n_unlisted; /* live names that exist and have no cookie */
-    size_t size;     /* of `unpinned`, the blobs, the ranges and this struct */
-    uint8_t *filter; /* owned, or NULL: a Bloom filter of evicted names */
-    size_t filter_size;
-    struct name_ranges ranges;           /* see N5 */
-    struct name_attr *blobs[NAME_BLOBS]; /* owned, or NULL */
-    inode_stamp annotated;               /* when the annotation arrived */
-    struct name_usage usage;
-} CACHED;
+    struct name_entry **index CACHED;
+    size_t n_indexed CACHED;
+    size_t n_listed CACHED;
+    size_t n_unlisted CACHED; /* live names that exist and have no cookie */
+    /* Of `unpinned`, the blobs, the ranges and this struct. */
+    size_t size CACHED;
+    /* Owned, or NULL: a Bloom filter of evicted names. */
+    uint8_t *filter CACHED;
+    size_t filter_size CACHED;
+    struct name_ranges ranges CACHED;           /* see N5 */
+    struct name_attr *blobs[NAME_BLOBS] CACHED; /* owned, or NULL */
+    inode_stamp annotated CACHED; /* when the annotation arrived */
+    struct name_usage usage CACHED;
+};
 
 /* Lookups at the shard that follow the order of a listing, in either direction.
  */
 struct name_run {
-    uint64_t ino;    /* of the directory; 0: unused */
-    uint64_t first;  /* cookie */
-    uint64_t last;   /* cookie that the lookups or their pages have reached */
-    uint64_t length; /* entries looked up or fetched */
-    bool is_fetching;
+    uint64_t ino CACHED;   /* of the directory; 0: unused */
+    uint64_t first CACHED; /* cookie */
+    /* Cookie that the lookups or their pages have reached. */
+    uint64_t last CACHED;
+    uint64_t length CACHED; /* entries looked up or fetched */
+    bool is_fetching CACHED;
 };
 
 /* The orders in which programs read the entries of a directory. */
@@ -128,28 +142,28 @@ enum name_order {
 };
 
 struct name_cache {
-    struct name_cache_config config;
-    pthread_mutex_t lock;   /* guards all below */
-    pthread_cond_t loaded;  /* see name_usage.loading_until_ms */
-    struct hash_table dirs; /* owned */
-    struct hash_table entries;
-    TAILQ_HEAD(name_dirs, name_dir) by_use; /* evictable, oldest first */
-    size_t size;                            /* of those, and of all filters */
-    _Atomic size_t n_pinned;
-    _Atomic size_t n_leased; /* directories */
-    struct name_run runs[NAME_RUNS];
+    struct name_cache_config config CACHED;
+    pthread_mutex_t lock;          /* guards all below */
+    pthread_cond_t loaded;         /* see name_usage.loading_until_ms */
+    struct hash_table dirs CACHED; /* owned */
+    struct hash_table entries CACHED;
+    TAILQ_HEAD(name_dirs, name_dir) by_use CACHED; /* evictable, oldest first */
+    size_t size CACHED; /* of those, and of all filters */
+    _Atomic size_t n_pinned CACHED;
+    _Atomic size_t n_leased CACHED; /* directories */
+    struct name_run runs[NAME_RUNS] CACHED;
     /* The steps in a row from one file or subtree to the next that have been in
      * each order, and the order that is expected. */
-    size_t n_ordered[NAME_ORDERS];
-    enum name_order order;
-    size_t n_runs;      /* ever added */
-    unsigned n_useless; /* first pages that were prefetched in vain */
-    size_t budget;      /* entries of subtrees that may be prefetched */
-    int64_t earned_ms;  /* when `budget` last rose; clock_mono_ms() */
+    size_t n_ordered[NAME_ORDERS] CACHED;
+    enum name_order order CACHED;
+    size_t n_runs CACHED;      /* ever added */
+    unsigned n_useless CACHED; /* first pages that were prefetched in vain */
+    size_t budget CACHED;      /* entries of subtrees that may be prefetched */
+    int64_t earned_ms CACHED;  /* when `budget` last rose; clock_mono_ms() */
     /* A request for subtrees is in flight. Another would fetch the same ones.
      */
-    int64_t spending_until_ms;
-} CACHED;
+    int64_t spending_until_ms CACHED;
+};
 
 /* name_table.c */
 

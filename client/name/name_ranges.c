@@ -13,13 +13,14 @@
 #define RANGE_OVERHEAD 32u
 
 struct name_range {
-    const char *first; /* borrowed, as the next: stored after the filter */
-    const char *end;
-    size_t size;    /* its part of name_ranges.size */
-    size_t n_added; /* names, since the shard made the filter */
-    size_t filter_size;
-    uint8_t filter[];
-} CACHED;
+    /* Borrowed, as the next: stored after the filter. */
+    const char *first CACHED;
+    const char *end CACHED;
+    size_t size CACHED;    /* its part of name_ranges.size */
+    size_t n_added CACHED; /* names, since the shard made the filter */
+    size_t filter_size CACHED;
+    uint8_t filter[] CACHED;
+};
 
 static bool is_before_end(const char *name, const char *end)
 {

@@ -16,11 +16,11 @@ struct name_bounds {
 
 /* All zeros is the empty set. */
 struct name_ranges {
-    struct name_range **items; /* owned, ascending */
-    size_t n;
-    size_t latest_index; /* where the last range was added */
-    size_t size;         /* of all memory */
-} CACHED;
+    struct name_range **items CACHED; /* owned, ascending */
+    size_t n CACHED;
+    size_t latest_index CACHED; /* where the last range was added */
+    size_t size CACHED;         /* of all memory */
+};
 
 void name_ranges_clear(struct name_ranges *ranges);
 

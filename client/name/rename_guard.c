@@ -34,49 +34,52 @@
 
 /* A name that a thread has looked up. */
 struct resolved {
-    uint64_t hash;     /* inode_name_hash() */
-    uint64_t ino;      /* 0: the lookup has failed */
-    uint64_t sequence; /* see struct rename_guard */
-    int64_t began_ms;
-    bool is_alias;
-    uint64_t parent;
-    char name[NAME_MAX + 1]; /* if `ino` is not 0 */
+    uint64_t hash TRANSIENT;     /* inode_name_hash() */
+    uint64_t ino TRANSIENT;      /* 0: the lookup has failed */
+    uint64_t sequence TRANSIENT; /* see struct rename_guard */
+    int64_t began_ms TRANSIENT;
+    bool is_alias TRANSIENT;
+    uint64_t parent TRANSIENT;
+    char name[NAME_MAX + 1] TRANSIENT; /* if `ino` is not 0 */
 };
 
 /* A RENAME_GUARD_MOVE after which the thread has not used the directory. */
 struct move {
-    uint64_t ino; /* 0: none */
-    uint64_t call_hash;
-    uint64_t sequence;
-    int64_t until_ms;
+    uint64_t ino TRANSIENT; /* 0: none */
+    uint64_t call_hash TRANSIENT;
+    uint64_t sequence TRANSIENT;
+    int64_t until_ms TRANSIENT;
 };
 
 struct thread {
     struct hash_link link;
     TAILQ_ENTRY(thread) recent_link;
-    struct resolved last;
-    int64_t last_ms;        /* when that has ended */
-    struct resolved before; /* the latest with another name */
-    bool repeats_alias;     /* if `last` is requested again at once */
-    uint64_t getattr_sequence;
-    int64_t getattr_ms;
-    struct move move;
-} TRANSIENT;
+    struct resolved last TRANSIENT;
+    int64_t last_ms TRANSIENT;        /* when that has ended */
+    struct resolved before TRANSIENT; /* the latest with another name */
+    bool repeats_alias TRANSIENT;     /* if `last` is requested again at once */
+    uint64_t getattr_sequence TRANSIENT;
+    int64_t getattr_ms TRANSIENT;
+    struct move move TRANSIENT;
+};
 
 struct removal {
-    uint64_t hash;
-    uint64_t sequence;
+    uint64_t hash TRANSIENT;
+    uint64_t sequence TRANSIENT;
 };
 
 struct rename_guard {
-    struct inode_table *inodes;  /* borrowed */
-    pthread_mutex_t lock;        /* guards the rest */
-    uint64_t sequence;           /* counts requests */
-    struct hash_table threads;   /* the part of `pool` that is in use, by id */
-    TAILQ_HEAD(, thread) recent; /* by their last lookup, oldest first */
-    struct removal removals[REMOVALS_MAX]; /* by hash; may be overwritten */
-    struct thread pool[THREADS_MAX];
-} TRANSIENT;
+    struct inode_table *inodes TRANSIENT; /* borrowed */
+    pthread_mutex_t lock;                 /* guards the rest */
+    uint64_t sequence TRANSIENT;          /* counts requests */
+    /* The part of `pool` that is in use, by id. */
+    struct hash_table threads TRANSIENT;
+    /* By their last lookup, oldest first. */
+    TAILQ_HEAD(, thread) recent TRANSIENT;
+    /* By hash; may be overwritten. */
+    struct removal removals[REMOVALS_MAX] TRANSIENT;
+    struct thread pool[THREADS_MAX] TRANSIENT;
+};
 
 /* What a thread's earlier requests mean for its lookup. A rename walks both
  * paths before it looks up the two names, and sends nothing between those. */

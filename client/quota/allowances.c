@@ -21,24 +21,24 @@
 
 /* See AllowanceClaim. */
 struct nameless {
-    struct quota_amount all;
-    struct quota_amount unlinked;
+    struct quota_amount all CACHED;
+    struct quota_amount unlinked CACHED;
 };
 
 /* An amount passes through the fields from `left` to `saved`. */
 struct account {
     struct hash_link link;
-    uint64_t key;
-    struct quota_amount left;
-    struct quota_amount taken;    /* by calls in progress */
-    struct quota_amount spent;    /* by calls that have ended */
-    struct quota_amount flushing; /* before the worker's flush began */
-    struct quota_amount saved;    /* committed, and not yet reported */
-    struct nameless nameless;     /* by the last complete survey */
-    struct nameless surveyed;     /* by the one in progress */
-    int64_t until_ms;             /* of `left`, in clock_boot_ms() */
-    bool is_used;                 /* since the worker last renewed it */
-} CACHED;
+    uint64_t key CACHED;
+    struct quota_amount left CACHED;
+    struct quota_amount taken CACHED;    /* by calls in progress */
+    struct quota_amount spent CACHED;    /* by calls that have ended */
+    struct quota_amount flushing CACHED; /* before the worker's flush began */
+    struct quota_amount saved CACHED;    /* committed, and not yet reported */
+    struct nameless nameless CACHED;     /* by the last complete survey */
+    struct nameless surveyed CACHED;     /* by the one in progress */
+    int64_t until_ms CACHED;             /* of `left`, in clock_boot_ms() */
+    bool is_used CACHED;                 /* since the worker last renewed it */
+};
 
 static const struct quota_amount nothing = { 0, 0 };
 

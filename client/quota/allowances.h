@@ -30,26 +30,26 @@ typedef int allowances_survey(void *context);
 
 /* All members are private. */
 struct allowances {
-    struct meta_client *meta; /* borrowed, like the next two */
-    struct file_store *files;
-    struct leases *leases;
+    struct meta_client *meta CACHED; /* borrowed, like the next two */
+    struct file_store *files CACHED;
+    struct leases *leases CACHED;
     allowances_survey *survey;
-    void *context; /* borrowed: for `survey` */
+    void *context CACHED; /* borrowed: for `survey` */
     struct worker worker;
 
     /* Held during a request, and to add or remove an account. */
     pthread_mutex_t request_lock;
     pthread_mutex_t lock; /* taken second; guards the rest */
-    bool has_worker;
-    struct hash_table accounts; /* owned */
-    uint64_t *keys;             /* owned: of all quotas, ascending */
-    size_t n_keys;
-    uint64_t version;
-    _Atomic int64_t until_ms; /* of `keys`, in clock_boot_ms() */
-    uint64_t n_begun;         /* steps of the worker */
-    uint64_t n_ended;
-    bool wants_flush;
-} CACHED;
+    bool has_worker CACHED;
+    struct hash_table accounts CACHED; /* owned */
+    uint64_t *keys CACHED;             /* owned: of all quotas, ascending */
+    size_t n_keys CACHED;
+    uint64_t version CACHED;
+    _Atomic int64_t until_ms CACHED; /* of `keys`, in clock_boot_ms() */
+    uint64_t n_begun CACHED;         /* steps of the worker */
+    uint64_t n_ended CACHED;
+    bool wants_flush CACHED;
+};
 
 /* The arguments are borrowed; `leases` may be NULL. */
 void allowances_init(struct allowances *allowances,

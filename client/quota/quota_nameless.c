@@ -12,9 +12,9 @@
 /* Only a survey removes one. */
 struct nameless_file {
     struct hash_link link;
-    uint64_t ino;
-    struct nameless_file *next; /* in that survey */
-} CACHED;
+    uint64_t ino CACHED;
+    struct nameless_file *next CACHED; /* in that survey */
+};
 
 /* Whether the file would count here without a name. A gateway's draft has no
  * directory, and its writer charges it. */

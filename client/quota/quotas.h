@@ -32,7 +32,7 @@ struct quotas_config {
                     uint64_t ino,
                     Gabion__Attr *ret_attr);
     struct client *client;
-} REBUILT;
+};
 
 /* Errors: -ENOMEM */
 MUST_CHECK int quotas_new(const struct quotas_config *config,

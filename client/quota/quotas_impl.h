@@ -8,18 +8,18 @@
 
 /* An inode's parent, as its shard has reported it. */
 struct known_parent {
-    uint64_t ino;
-    uint64_t parent;
-    int64_t read_ms;
-} CACHED;
+    uint64_t ino CACHED;
+    uint64_t parent CACHED;
+    int64_t read_ms CACHED;
+};
 
 /* See quota_inherited.h. */
 struct quota_inherited {
-    _Atomic bool is_due;        /* only surveys use the other members */
-    struct growing_file *files; /* owned; NULL: not listed */
-    size_t n;
-    size_t n_charged;
-} TRANSIENT;
+    _Atomic bool is_due TRANSIENT; /* only surveys use the other members */
+    struct growing_file *files TRANSIENT; /* owned; NULL: not listed */
+    size_t n TRANSIENT;
+    size_t n_charged TRANSIENT;
+};
 
 struct quotas {
     struct quotas_config config REBUILT;

@@ -25,13 +25,14 @@ struct cached_entry {
     struct hash_link by_name;
     struct hash_link by_ino;
     TAILQ_ENTRY(cached_entry) by_age;
-    uint64_t parent;
-    struct snapshot_inode inode;
-    ProtobufCBinaryData parts[PARTS]; /* owned: packed messages, except Attr */
-    bool is_requested[PARTS];
-    uint8_t name_size;
-    char name[];
-} CACHED;
+    uint64_t parent CACHED;
+    struct snapshot_inode inode CACHED;
+    /* Owned: packed messages, except Attr. */
+    ProtobufCBinaryData parts[PARTS] CACHED;
+    bool is_requested[PARTS] CACHED;
+    uint8_t name_size CACHED;
+    char name[] CACHED;
+};
 
 static uint64_t hash_inode(uint64_t snapshot, uint64_t ino)
 {

@@ -14,14 +14,15 @@
 
 /* All members are private. */
 struct snapshot_cache {
-    struct meta_client *meta; /* borrowed */
-    size_t size_max;
+    struct meta_client *meta CACHED; /* borrowed */
+    size_t size_max CACHED;
     pthread_mutex_t lock; /* guards what follows */
-    size_t size;
-    TAILQ_HEAD(cached_entries, cached_entry) entries; /* owned; oldest first */
-    struct hash_table by_name;
-    struct hash_table by_ino;
-} CACHED;
+    size_t size CACHED;
+    /* Owned; oldest first. */
+    TAILQ_HEAD(cached_entries, cached_entry) entries CACHED;
+    struct hash_table by_name CACHED;
+    struct hash_table by_ino CACHED;
+};
 
 void snapshot_cache_init(struct snapshot_cache *cache,
                          struct meta_client *meta,

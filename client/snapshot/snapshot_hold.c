@@ -19,12 +19,12 @@
 
 /* Only the worker removes one. */
 struct snapshot_hold {
-    uint64_t snapshot;
-    size_t n_open;
-    int64_t began_ms;
-    int64_t closed_ms;
-    int64_t renew_ms; /* 0: the cluster has no hold yet */
-} REBUILT;
+    uint64_t snapshot REBUILT;
+    size_t n_open REBUILT;
+    int64_t began_ms REBUILT;
+    int64_t closed_ms REBUILT;
+    int64_t renew_ms REBUILT; /* 0: the cluster has no hold yet */
+};
 
 /* A `keep_s` of 0 ends the hold. Returns false if that is worth a retry. */
 static bool set_reader(struct client *client,

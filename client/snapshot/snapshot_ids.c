@@ -40,10 +40,10 @@ enum flag {
 
 struct group {
     struct hash_link link;
-    uint64_t number; /* an id without its low bits */
-    uint64_t fields[N_FIELDS];
-    bool is_saved;
-} REBUILT;
+    uint64_t number REBUILT; /* an id without its low bits */
+    uint64_t fields[N_FIELDS] REBUILT;
+    bool is_saved REBUILT;
+};
 
 static uint64_t number_of(const struct group *group)
 {

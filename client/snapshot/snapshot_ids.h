@@ -26,10 +26,10 @@ struct snapshot_key {
 
 /* All members are private. */
 struct snapshot_ids {
-    pthread_mutex_t lock;     /* guards what follows */
-    struct hash_table groups; /* owned: by number */
-    DIR *dir;                 /* owned; NULL: groups are only in memory */
-} REBUILT;
+    pthread_mutex_t lock;             /* guards what follows */
+    struct hash_table groups REBUILT; /* owned: by number */
+    DIR *dir REBUILT; /* owned; NULL: groups are only in memory */
+};
 
 void snapshot_ids_init(struct snapshot_ids *ids);
 void snapshot_ids_close(struct snapshot_ids *ids);

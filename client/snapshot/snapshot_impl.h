@@ -23,21 +23,21 @@ struct snapshot_node {
 
 /* A user's recent lookup of the directory that lists snapshots, or in it. */
 struct snapshot_recent {
-    uint64_t parent;
-    uid_t uid;
-    gid_t gid;
-    char name[NAME_LENGTH_MAX + 1];
-    int64_t until_ms;
-    struct snapshot_node node;
-} CACHED;
+    uint64_t parent CACHED;
+    uid_t uid CACHED;
+    gid_t gid CACHED;
+    char name[NAME_LENGTH_MAX + 1] CACHED;
+    int64_t until_ms CACHED;
+    struct snapshot_node node CACHED;
+};
 
 #define SNAPSHOT_RECENT_SIZE 64u
 
 /* The list of all snapshots at one moment. */
 struct snapshot_catalog {
-    Gabion__ListSnapshotsReply *list; /* owned */
-    unsigned n_refs;                  /* atomic */
-} CACHED;
+    Gabion__ListSnapshotsReply *list CACHED; /* owned */
+    unsigned n_refs CACHED;                  /* atomic */
+};
 
 struct fs_snapshots {
     struct ledger *ledger REBUILT; /* borrowed; may be NULL */

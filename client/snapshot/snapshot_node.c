@@ -32,9 +32,9 @@ struct referenced {
 /* A short number for a range in a snapshot. */
 struct tag {
     struct hash_link link; /* by the number */
-    uint64_t number;
-    uint64_t snapshot;
-    uint64_t range;
+    uint64_t number RECOVERED;
+    uint64_t snapshot RECOVERED;
+    uint64_t range RECOVERED;
 };
 
 static int make_tables(struct client *client)

@@ -18,17 +18,18 @@
 /* Only the last change that concerns an inode has it in the table. */
 struct mark {
     struct hash_link link;
-    uint64_t ino;                   /* 0: not in the table */
-    struct echo_waiting *successor; /* the next change of the inode, or NULL */
-} TRANSIENT;
+    uint64_t ino TRANSIENT; /* 0: not in the table */
+    /* The next change of the inode, or NULL. */
+    struct echo_waiting *successor TRANSIENT;
+};
 
 struct echo_waiting {
-    struct echo_waiting *next; /* among the heads */
-    unsigned n_predecessors;
-    struct echo_change change;
-    struct mark marks[N_MARKS];
-    char texts[];
-} TRANSIENT;
+    struct echo_waiting *next TRANSIENT; /* among the heads */
+    unsigned n_predecessors TRANSIENT;
+    struct echo_change change TRANSIENT;
+    struct mark marks[N_MARKS] TRANSIENT;
+    char texts[] TRANSIENT;
+};
 
 static struct mark *find(const struct echo_backlog *backlog, uint64_t ino)
 {

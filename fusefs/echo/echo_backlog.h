@@ -11,11 +11,11 @@
 /* A zeroed struct is empty. */
 struct echo_backlog {
     /* Owned: the changes that wait behind no other. Each owns the next ones. */
-    struct echo_waiting *heads;
-    size_t n;
-    struct hash_table inos; /* that the changes concern */
-    int64_t deadline_ms;    /* for all of them, or 0; clock_mono_ms() */
-} TRANSIENT;
+    struct echo_waiting *heads TRANSIENT;
+    size_t n TRANSIENT;
+    struct hash_table inos TRANSIENT; /* that the changes concern */
+    int64_t deadline_ms TRANSIENT; /* for all of them, or 0; clock_mono_ms() */
+};
 
 bool echo_backlog_has(const struct echo_backlog *backlog, uint64_t ino);
 

@@ -11,14 +11,14 @@
 
 /* The texts are borrowed, and the paths may be NULL. */
 struct echo_change {
-    unsigned events;
-    bool is_moved;
-    mode_t type;
-    uint64_t ino;
-    uint64_t replaced;     /* by ECHO_ARRIVE, or 0 */
-    struct feed_name from; /* for ECHO_LEAVE; otherwise zero */
-    struct feed_name at;   /* for the other events; otherwise zero */
-} TRANSIENT;
+    unsigned events TRANSIENT;
+    bool is_moved TRANSIENT;
+    mode_t type TRANSIENT;
+    uint64_t ino TRANSIENT;
+    uint64_t replaced TRANSIENT;     /* by ECHO_ARRIVE, or 0 */
+    struct feed_name from TRANSIENT; /* for ECHO_LEAVE; otherwise zero */
+    struct feed_name at TRANSIENT;   /* for the other events; otherwise zero */
+};
 
 /* An ECHO_ARRIVE that waits until its entry is no longer in use. */
 struct echo_arrival {

@@ -7,14 +7,14 @@
 
 /* A new directory. The times are of clock_mono_ms(). */
 struct echo_newcomer {
-    uint64_t ino;
-    uint64_t parent;
-    bool is_expected; /* there are signs of a recursive watcher */
-    int64_t raised_ms;
-    int64_t until_ms; /* a later listing is not that of a watcher */
-    int64_t open_ms;  /* when it was last seen open, or 0 */
-    int64_t busy_ms;  /* when its lister was last seen in a call */
-} TRANSIENT;
+    uint64_t ino TRANSIENT;
+    uint64_t parent TRANSIENT;
+    bool is_expected TRANSIENT; /* there are signs of a recursive watcher */
+    int64_t raised_ms TRANSIENT;
+    int64_t until_ms TRANSIENT; /* a later listing is not that of a watcher */
+    int64_t open_ms TRANSIENT;  /* when it was last seen open, or 0 */
+    int64_t busy_ms TRANSIENT;  /* when its lister was last seen in a call */
+};
 
 enum echo_listing {
     ECHO_LISTING_NONE,
@@ -24,9 +24,10 @@ enum echo_listing {
 };
 
 struct echo_listings {
-    const struct ops_context *ops;   /* borrowed */
-    struct echo_newcomer *newcomers; /* owned: ECHO_NEW_MAX, by hash */
-} TRANSIENT;
+    const struct ops_context *ops TRANSIENT; /* borrowed */
+    /* Owned: ECHO_NEW_MAX, by hash. */
+    struct echo_newcomer *newcomers TRANSIENT;
+};
 
 /* Errors: -ENOMEM */
 MUST_CHECK int echo_listings_init(struct echo_listings *listings,

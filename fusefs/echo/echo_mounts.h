@@ -6,10 +6,13 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "client/ledger/handover_marks.h"
+
 /* It is zero at first. */
 struct echo_mounts {
-    uint64_t *names; /* owned: hashes of the last parts of their paths */
-    size_t n_names;
+    /* Owned: hashes of the last parts of their paths. */
+    uint64_t *names REBUILT;
+    size_t n_names REBUILT;
 };
 
 /* List those on `device` again. This sends no request to any filesystem.

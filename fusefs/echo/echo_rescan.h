@@ -8,10 +8,10 @@
 
 /* The directories to scan. */
 struct echo_scope {
-    uint64_t directories[ECHO_RESCAN_MAX];
-    size_t n;
-    bool is_all;
-} REBUILT;
+    uint64_t directories[ECHO_RESCAN_MAX] REBUILT;
+    size_t n REBUILT;
+    bool is_all REBUILT;
+};
 
 /* A zeroed struct is idle. */
 struct echo_rescan {

@@ -6,14 +6,14 @@
 #include "fusefs/ops/echo_reply.h"
 
 struct echo_use {
-    struct ops_context *ops; /* borrowed */
-    dev_t device;            /* of the mount */
-    uint64_t *working;       /* owned: the working directories on it */
-    size_t n_working;
-    int64_t valid_until_ns; /* of that list; clock_mono_ns() */
-    struct echo_mounts mounts;
-    int64_t mounts_until_ns; /* clock_mono_ns() */
-} REBUILT;
+    struct ops_context *ops REBUILT; /* borrowed */
+    dev_t device REBUILT;            /* of the mount */
+    uint64_t *working REBUILT;       /* owned: the working directories on it */
+    size_t n_working REBUILT;
+    int64_t valid_until_ns REBUILT; /* of that list; clock_mono_ns() */
+    struct echo_mounts mounts REBUILT;
+    int64_t mounts_until_ns REBUILT; /* clock_mono_ns() */
+};
 
 enum echo_usage {
     ECHO_EVICTED, /* the kernel does not have the inode */

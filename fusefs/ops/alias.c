@@ -13,7 +13,7 @@ struct alias {
     struct hash_link link;
     uint64_t node;
     uint64_t ino;
-    uint64_t n_opens;
+    uint64_t n_opens RECOVERED;
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards both */

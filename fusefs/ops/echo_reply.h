@@ -30,22 +30,25 @@
 /* The result of one lookup. It is refused if the kernel has the name for
  * another inode than `ino` or `displaces`. */
 struct echo_name {
-    uint64_t parent;  /* 0: there is no such lookup */
-    const char *name; /* borrowed */
-    uint64_t ino;     /* a known inode, a phantom, or 0 for ENOENT */
-    uint64_t displaces;
+    uint64_t parent TRANSIENT;  /* 0: there is no such lookup */
+    const char *name TRANSIENT; /* borrowed */
+    uint64_t ino TRANSIENT;     /* a known inode, a phantom, or 0 for ENOENT */
+    uint64_t displaces TRANSIENT;
     /* Borrowed: the kernel may move the directory `ino` here, if that still has
      * this name. NULL: it must be here already. */
-    const struct fs_known *moves_from;
-    bool is_exact; /* get the present attributes even for a directory */
+    const struct fs_known *moves_from TRANSIENT;
+    /* Get the present attributes even for a directory. */
+    bool is_exact TRANSIENT;
 };
 
 /* The replies during one system call. */
 struct echo_script {
-    struct echo_name names[2]; /* the second is the target of a rename */
-    bool is_visit;             /* instead, serve lookups as for any program */
-    uint64_t written; /* the real file that it opens for writing, or 0 */
-} TRANSIENT;
+    /* The second is the target of a rename. */
+    struct echo_name names[2] TRANSIENT;
+    bool is_visit TRANSIENT; /* instead, serve lookups as for any program */
+    /* The real file that it opens for writing, or 0. */
+    uint64_t written TRANSIENT;
+};
 
 /* Call before the first request is read. `ops` is borrowed. */
 void echo_reply_init(struct ops_context *ops);

@@ -20,25 +20,26 @@
 #define STALL_MS 1000
 
 struct entry {
-    struct entry *older; /* owned */
-    struct inflight_request request;
-    const void *handle; /* see inflight_enter(); only compared */
-    int64_t since_ms;
-    bool is_signaled;
-    bool is_abandoned;
-} TRANSIENT;
+    struct entry *older TRANSIENT; /* owned */
+    struct inflight_request request TRANSIENT;
+    const void *handle TRANSIENT; /* see inflight_enter(); only compared */
+    int64_t since_ms TRANSIENT;
+    bool is_signaled TRANSIENT;
+    bool is_abandoned TRANSIENT;
+};
 
 struct inflight {
-    struct inflight_config config;
+    struct inflight_config config TRANSIENT;
     struct worker watchdog;
-    pthread_mutex_t lock; /* guards all below, and the entries */
-    pthread_cond_t ended; /* an abandoned request has ended */
-    struct entry *newest; /* owned */
-    int report_fd; /* borrowed: see inflight_report_callers(); -1: none */
-    size_t n_entries;
-    size_t n_abandoned; /* also read atomically without the lock */
-    size_t n_signaled;  /* also read atomically without the lock */
-} TRANSIENT;
+    pthread_mutex_t lock;           /* guards all below, and the entries */
+    pthread_cond_t ended;           /* an abandoned request has ended */
+    struct entry *newest TRANSIENT; /* owned */
+    /* Borrowed: see inflight_report_callers(); -1: none. */
+    int report_fd TRANSIENT;
+    size_t n_entries TRANSIENT;
+    size_t n_abandoned TRANSIENT; /* also read atomically without the lock */
+    size_t n_signaled TRANSIENT;  /* also read atomically without the lock */
+};
 
 /* The request that this thread has added and not yet entered. Only this thread
  * can reply to it until then. */

@@ -25,6 +25,8 @@
 #include "common/err.h"
 #include "fusefs/ops/caller.h"
 
+#include "client/ledger/handover_marks.h"
+
 struct inflight;
 
 struct inflight_config {
@@ -49,12 +51,14 @@ struct inflight_config {
 
 /* What the table needs of a request's header and arguments. */
 struct inflight_request {
-    uint64_t unique;
-    uint32_t opcode;
-    uint32_t tid;      /* of the caller; 0: unknown, or the kernel itself */
-    uint64_t nodes[2]; /* node ids that it concerns; 0: none */
-    uint8_t lock_wait[INFLIGHT_LOCK_WAIT_SIZE]; /* the whole of a SETLKW */
-    bool is_recalled; /* see inflight_recall_waits() */
+    uint64_t unique TRANSIENT;
+    uint32_t opcode TRANSIENT;
+    /* Of the caller; 0: unknown, or the kernel itself. */
+    uint32_t tid TRANSIENT;
+    uint64_t nodes[2] TRANSIENT; /* node ids that it concerns; 0: none */
+    /* The whole of a SETLKW. */
+    uint8_t lock_wait[INFLIGHT_LOCK_WAIT_SIZE] TRANSIENT;
+    bool is_recalled TRANSIENT; /* see inflight_recall_waits() */
 };
 
 /* Start the watchdog. Errors: -ENOMEM; -EAGAIN no thread */

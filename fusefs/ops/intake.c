@@ -44,21 +44,22 @@ enum reader_state {
 
 struct reader {
     LIST_ENTRY(reader) link;
-    struct intake *intake; /* borrowed; NULL: the thread is not listed */
+    /* Borrowed; NULL: the thread is not listed. */
+    struct intake *intake TRANSIENT;
     pthread_t thread;
-    _Atomic enum reader_state state;
+    _Atomic enum reader_state state TRANSIENT;
     /* `n_sweeps` when it began to get a request that it has not noted; or 0. */
-    _Atomic uint64_t since;
-    struct ledger_buffer *buffer; /* owned, during a read; or NULL */
-    const void *write_data;       /* in the ledger; or NULL */
-} TRANSIENT;
+    _Atomic uint64_t since TRANSIENT;
+    struct ledger_buffer *buffer TRANSIENT; /* owned, during a read; or NULL */
+    const void *write_data TRANSIENT;       /* in the ledger; or NULL */
+};
 
 struct parked {
     STAILQ_ENTRY(parked) link;
     const void *write_data
         TRANSIENT; /* in the ledger; NULL: none is left there */
-    size_t size SAVED_AS(request);
-    uint8_t request[] SAVED_AS(request);
+    size_t size SAVED_AS(request) RECOVERED;
+    uint8_t request[] SAVED_AS(request) RECOVERED;
 };
 
 struct intake {

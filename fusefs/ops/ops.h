@@ -25,9 +25,10 @@ struct ops_context {
     struct channel channel;
     struct writebacks *writebacks REBUILT; /* owned; the channel borrows it */
     bool checks_chattr REBUILT; /* the kernel checks who may change flags */
-    _Atomic uint64_t n_losses_reported; /* of ops_n_losses(), by syncfs(2) */
+    /* Of ops_n_losses(), by syncfs(2). */
+    _Atomic uint64_t n_losses_reported RECOVERED;
     /* An earlier process had a loss that no syncfs(2) has reported. */
-    bool has_inherited_loss SAVED_AS(has_unreported_loss);
+    bool has_inherited_loss SAVED_AS(has_unreported_loss) RECOVERED;
     /* Serve and reply to the request of upgrade_request.h, with
      * channel.context. */
     void (*upgrade)(void *context, fuse_req_t req);

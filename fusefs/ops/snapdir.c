@@ -17,10 +17,10 @@
 
 /* A process has passed through the virtual directory of `parent`. */
 struct passage {
-    uint32_t process;
-    uint64_t started; /* process_start_time() */
-    uint64_t parent;
-} HINT;
+    uint32_t process HINT;
+    uint64_t started HINT; /* process_start_time() */
+    uint64_t parent HINT;
+};
 
 static pthread_mutex_t passages_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct passage passages[PASSAGES_MAX] HINT; /* the latest first */

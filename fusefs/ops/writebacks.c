@@ -64,21 +64,21 @@ enum scope {
 /* A request that may have a slot, or the doubt that a write-back has left. */
 struct entry {
     LIST_ENTRY(entry) link;
-    uint64_t unique;
-    uint64_t node;
-    uint64_t serial; /* `n_added` before it */
-    int64_t since_ms;
-    bool is_writeback;
-    bool is_probed; /* a probe has begun since the doubt arose */
-} TRANSIENT;
+    uint64_t unique TRANSIENT;
+    uint64_t node TRANSIENT;
+    uint64_t serial TRANSIENT; /* `n_added` before it */
+    int64_t since_ms TRANSIENT;
+    bool is_writeback TRANSIENT;
+    bool is_probed TRANSIENT; /* a probe has begun since the doubt arose */
+};
 
 LIST_HEAD(entries, entry);
 
 /* A thread that probes, on its stack. */
 struct prober {
     LIST_ENTRY(prober) link;
-    uint64_t node;
-} TRANSIENT;
+    uint64_t node TRANSIENT;
+};
 
 struct call {
     enum scope scope;
@@ -86,25 +86,27 @@ struct call {
     uint64_t unique;
     uint64_t node;
     bool has_slot; /* so it has overtaken none, and must not wait for one */
-} TRANSIENT;
+};
 
 struct writebacks {
-    struct writebacks_config config;
-    pthread_mutex_t lock;   /* guards all below */
-    pthread_cond_t removed; /* an entry has been */
-    struct entries entries; /* owned */
-    struct entries doubts;  /* owned: for each node, up to one of each kind */
-    LIST_HEAD(, prober) probers;
-    uint64_t n_entries;
-    uint64_t n_writebacks; /* among them */
-    uint64_t n_added;      /* entries, ever */
-    uint64_t n_transfers;  /* of those, the reads and the direct writes */
-    uint64_t n_written;    /* write-backs and doubts that have ended */
-    uint64_t n_slots_used; /* at most, since the last look */
-    unsigned n_draining;   /* threads in the intake */
-    unsigned n_probes;     /* in progress */
-    bool is_stopping;      /* no probe may begin */
-} TRANSIENT;
+    struct writebacks_config config TRANSIENT;
+    pthread_mutex_t lock;             /* guards all below */
+    pthread_cond_t removed;           /* an entry has been */
+    struct entries entries TRANSIENT; /* owned */
+    /* Owned: for each node, up to one of each kind. */
+    struct entries doubts TRANSIENT;
+    LIST_HEAD(, prober) probers TRANSIENT;
+    uint64_t n_entries TRANSIENT;
+    uint64_t n_writebacks TRANSIENT; /* among them */
+    uint64_t n_added TRANSIENT;      /* entries, ever */
+    /* Of those, the reads and the direct writes. */
+    uint64_t n_transfers TRANSIENT;
+    uint64_t n_written TRANSIENT; /* write-backs and doubts that have ended */
+    uint64_t n_slots_used TRANSIENT; /* at most, since the last look */
+    unsigned n_draining TRANSIENT;   /* threads in the intake */
+    unsigned n_probes TRANSIENT;     /* in progress */
+    bool is_stopping TRANSIENT;      /* no probe may begin */
+};
 
 static _Thread_local struct call added;
 

@@ -7,9 +7,11 @@ The compiler supplies the members and their uses, so no list of them is kept any
 
 The *state* is every static variable of client/ and fusefs/, and every member of a struct that can
 be reached from one, from ROOTS or from ANCHORS. A *saver* is a function that sets a field of
-proto/handover.proto, and a *loader* is one that only reads such fields. A member is *carried* if a
-saver reads it and a loader sets it. Any other needs a mark of client/ledger/handover_marks.h.
+proto/handover.proto, and a *loader* is one that only reads such fields. A *recorder* is a saver
+that stores a record in the ledger, or that such a function calls. A member is *carried* if a
+recorder reads it and a loader sets it. Any other needs a mark of client/ledger/handover_marks.h.
 """
+import collections
 import functools
 import os
 import re
@@ -33,16 +35,23 @@ PLUMBING = re.compile(r'pthread_\w+|struct (worker|hash_link|log_limit)')
 LIST_LINK = re.compile(r'(le|sle|stqe|tqe)_next')
 LIST_HEAD = re.compile(r'(lh|slh|stqh|tqh)_first')
 
+# Each process fills in its configurations. The API's structs are arguments and results.
+STATELESS = re.compile(r'\w+_config|options')
+API = 'client/api/'
+
 MESSAGE = re.compile(r'Gabion__(Saved\w+)')
+STORES_RECORD = re.compile(r'ledger_put|struct ledger_record\b')
 READ_BY_EARLIER_RELEASES = {'SavedSnapshots.last_id'}
 
 # For speed, files and functions that do not match are skipped.
 RELEVANT_FILE = re.compile(r'^\w[^(\n]*[=;{]|^static [A-Z]', re.M)
-RELEVANT_CODE = re.compile(r'Gabion__Saved|SAVED_(NEW|ADD)|\bsaved(->|\.\w)|^ +static ', re.M)
+RELEVANT_CODE = re.compile(r'Gabion__Saved|SAVED_(NEW|ADD)|\bsaved(->|\.\w)|^ +static |' +
+                           STORES_RECORD.pattern, re.M)
 
+NOT_RECORDED = 'passes through an upgrade, but is not in the ledger'
 ADVICE = '''
 A mount passes to a new process at an upgrade and after a crash. If the kernel, a shard or a program
-relies on this state, add a field to proto/handover.proto, save it and load it. Otherwise put the
+relies on this state, add a field to proto/handover.proto, and save, record and load it. Otherwise put the
 reason after its name, as in `unsigned n_misses HINT;`. client/ledger/handover_marks.h lists them.
 See "Adding state to the client" in CONTRIBUTING.md.'''
 
@@ -60,9 +69,9 @@ def key_of(declaration):
     return path_of(declaration), declaration.location.line, declaration.spelling
 
 
-def mark_of(declaration):
-    return next((child.spelling for child in declaration.get_children()
-                 if child.kind == CursorKind.ANNOTATE_ATTR), None)
+def marks_of(declaration):
+    return {child.spelling for child in declaration.get_children()
+            if child.kind == CursorKind.ANNOTATE_ATTR}
 
 
 def innermost(type_):
@@ -84,6 +93,11 @@ def is_compound(member):
     """Whether a loader can fill it without assigning to it."""
     type_ = member.type.get_canonical()
     return type_.kind == TypeKind.RECORD or innermost(type_) != type_
+
+
+def is_container(member):
+    """Whether it only leads to structs, which have records of their own."""
+    return innermost(member.type).kind == TypeKind.RECORD
 
 
 def uses(cursor, is_read=False):
@@ -114,10 +128,12 @@ class Program:
         self.loaded = set()
         self.fields_set = {}  # a function that sets each
         self.fields_read = set()
-        for unit in units:
-            self.add_unit(unit)
+        self.savings = collections.defaultdict(set)  # by function: members, fields and callees
+        storers = [name for unit in units for name in self.add_unit(unit)]
+        self.recorded = self.reached_from(storers)  # the keys of members, and fields
 
     def add_unit(self, unit):
+        """Yield the functions that store records."""
         lines = Path(unit.spelling).read_text().splitlines(keepends=True)
         for cursor in unit.cursor.get_children():
             if cursor.kind == CursorKind.VAR_DECL:
@@ -128,8 +144,11 @@ class Program:
                 self.structs[key_of(cursor)] = cursor
             elif cursor.kind == CursorKind.FUNCTION_DECL and path_of(cursor) == unit.spelling:
                 extent = cursor.extent
-                if RELEVANT_CODE.search(''.join(lines[extent.start.line - 1:extent.end.line])):
+                code = ''.join(lines[extent.start.line - 1:extent.end.line])
+                if RELEVANT_CODE.search(code):
                     self.add_function(cursor)
+                if STORES_RECORD.search(code):
+                    yield cursor.get_usr()
 
     def add_variable(self, variable):
         if (path_of(variable).startswith(FOLDERS) and variable.tls_kind.name == 'NONE' and
@@ -143,13 +162,26 @@ class Program:
         read = {name for name, _ in fields if name} - written
         self.fields_set.update(dict.fromkeys(written, function))
         self.fields_read |= read
+        savings = self.savings[function.get_usr()]
+        savings |= written
         for target, is_read in used:
+            if target.kind == CursorKind.FUNCTION_DECL:
+                savings.add(target.get_usr())
             if target.kind == CursorKind.VAR_DECL and target.storage_class.name == 'STATIC':
                 self.add_variable(target)
             if written and (is_read or is_compound(target)):
                 self.saved.add(key_of(target))
+                savings.add(key_of(target))
             elif read and not written and (not is_read or is_compound(target)):
                 self.loaded.add(key_of(target))
+
+    def reached_from(self, todo):
+        found = set(todo)
+        while todo:
+            new = self.savings.get(todo.pop(), set()) - found
+            found |= new
+            todo += new
+        return found
 
     def named(self, name):
         return [struct for key, struct in self.structs.items() if key[2] == name]
@@ -179,22 +211,39 @@ class Program:
         while todo:
             cursor = todo.pop()
             if cursor.kind in (CursorKind.STRUCT_DECL, CursorKind.UNION_DECL):
-                todo += [] if mark_of(cursor) else cursor.type.get_fields()
+                todo += [] if STATELESS.fullmatch(cursor.spelling) else cursor.type.get_fields()
             elif key_of(cursor) not in found and not is_plumbing(cursor):
                 found[key_of(cursor)] = cursor
-                todo += self.structs_in(cursor)
+                todo += [struct for struct in self.structs_in(cursor)
+                         if not (marks_of(cursor) and path_of(struct).startswith(API))]
         return [found[key] for key in sorted(found)]
 
-    def fault_of(self, member):
-        mark, key = mark_of(member), key_of(member)
-        if mark and mark.startswith('.'):
-            is_loaded = any(name.endswith(mark) for name in self.fields_read)
-            return None if is_loaded else f'names the field {mark[1:]}, which is not loaded'
-        if mark or (key in self.saved and key in self.loaded):
-            return None
-        if key in self.saved:
+    def fault_of_field(self, field):
+        if not any(name.endswith(field) for name in self.fields_read):
+            return f'names the field {field[1:]}, which is not loaded'
+        is_recorded = any(name.endswith(field) for name in self.recorded & self.fields_set.keys())
+        return None if is_recorded else NOT_RECORDED
+
+    def fault_of_member(self, member):
+        key = key_of(member)
+        if key not in self.saved:
+            return 'is loaded, but not saved' if key in self.loaded else 'is lost in a handover'
+        if key not in self.loaded:
             return 'is saved, but not loaded'
-        return 'is loaded, but not saved' if key in self.loaded else 'is lost in a handover'
+        return None if key in self.recorded else NOT_RECORDED
+
+    def fault_of(self, member):
+        marks = marks_of(member)
+        is_excused = 'recovered' in marks
+        mark = min(marks - {'recovered'}, default='')
+        if mark and not mark.startswith('.'):
+            return None
+        fault = self.fault_of_field(mark) if mark else self.fault_of_member(member)
+        if fault == NOT_RECORDED and is_container(member):
+            return None
+        if is_excused and not fault:
+            return 'is in the ledger, and needs no RECOVERED'
+        return None if is_excused and fault == NOT_RECORDED else fault
 
     def faults(self):
         """Yield the place and the description of each."""
@@ -204,10 +253,8 @@ class Program:
                 is_member = member.kind == CursorKind.FIELD_DECL
                 owner = f'{member.semantic_parent.spelling}.' if is_member else ''
                 yield member, f'{owner}{member.spelling} {fault}'
-        for struct in filter(mark_of, self.structs.values()):
-            if any(key_of(member) in self.saved & self.loaded and not is_compound(member)
-                   for member in struct.type.get_fields()):
-                yield struct, f'{struct.spelling} is partly carried, so mark its members one by one'
+        for struct in filter(marks_of, self.structs.values()):
+            yield struct, f'{struct.spelling} has a mark, but only members can have one'
         for name in sorted(self.fields_set.keys() - self.fields_read - READ_BY_EARLIER_RELEASES):
             yield self.fields_set[name], f'{name} is saved, but not loaded'
 
