@@ -115,9 +115,10 @@ expect_end "after umount"
 mount_with_respawn
 mapfile -t nodes < <(node_ids)
 signal_nodes STOP "${nodes[@]}"
+: >"$work/cluster/mount.log"
 crash
-wait_until 60 grep -q "cannot mount yet" "$work/cluster/mount.log" || fail "the new client does not retry"
-expect_error "not connected" touch "$mnt/stray"
+wait_until 60 grep -qa "serving again" "$work/cluster/mount.log" || fail "the new client waits for the nodes"
+expect_error "timed out" touch "$mnt/stray"
 signal_nodes CONT "${nodes[@]}"
 wait_until 120 works || fail "no mount after the outage"
 

@@ -64,20 +64,25 @@ echo "A close that cannot reach its shard holds up an exit only until all data i
 exiting=$work/exiting
 cluster mount "$exiting" hard,leases=no,syncfs=no,timeout=1s,writeback_time=1min,log_level=debug >/dev/null
 pid=$(cat "$work"/cluster/mounts/*exiting)
-python3 -c 'import fcntl, signal, sys
-locked, written = open(sys.argv[1]), open(sys.argv[2], "r+b", buffering=0)
-fcntl.flock(locked, fcntl.LOCK_EX)
+(exec 3<"$exiting/${dir##*/}/read" && flock 3 && touch "$work/locked" && exec sleep 600) &
+locker=$!
+loads+=("$locker")
+wait_until 60 test -e "$work/locked" || fail "the file is not locked"
+cluster kill "$node"
+kill -9 "$locker"
+wait "$locker" || true
+wait_until 60 grep -q "retrying metadata call.*Submit shard=1 " "$work/cluster/mount.log" || fail "the close does not wait"
+python3 -c 'import signal, sys
+written = open(sys.argv[1], "r+b", buffering=0)
 written.write(b"later")
-open(sys.argv[3], "w").close()
-signal.pause()' "$exiting/${dir##*/}/read" "$exiting/near" "$work/buffered" &
+open(sys.argv[2], "w").close()
+signal.pause()' "$exiting/near" "$work/buffered" &
 writer=$!
 loads+=("$writer")
 wait_until 60 test -e "$work/buffered" || fail "the writer has not written"
-cluster kill "$node"
 pause_processes "$(cat "$work/cluster/node$(leader_of 0)/pid")"
 kill -9 "$writer"
 wait "$writer" || true
-wait_until 60 grep -q "retrying metadata call.*Submit shard=1 " "$work/cluster/mount.log" || fail "the close does not wait"
 umount -ic "$exiting"
 signal_nodes CONT "$(leader_of 0)"
 wait_until 60 has_ended "$pid" || fail "the client waits for a shard that has all its changes"
