@@ -457,6 +457,33 @@ static int conclude(const struct sync *sync, bool is_patient)
     return is_hopeless(sync->writer) ? -EIO : object_writer_error(sync->rc);
 }
 
+/* Whether the syncs in flight can make up for the nodes that have failed. */
+static bool can_do_without_failed(const struct sync *sync)
+{
+    const struct object_writer *writer = sync->writer;
+    bool can = sync->running != 0;
+
+    for (uint32_t stripe = 0; can && stripe < writer->n_stripes; stripe++) {
+        size_t first = (size_t)stripe * writer->n_blocks;
+        uint32_t n = count_blocks(writer, stripe, 1u << PLACED_DURABLE);
+
+        for (size_t i = first; i < first + writer->n_blocks; i++) {
+            n += is_waiting(writer, i) &&
+                 (sync->running & 1u << writer->placed[i].node) != 0;
+        }
+        can = !writer->is_put[stripe] || n >= write_quorum_get(writer);
+    }
+    return can;
+}
+
+/* A caller that gives up stores the data again. Without spares, that would only
+ * cancel the sync of a slow node, and then need the same node again. */
+static bool should_give_up(const struct sync *sync)
+{
+    return sync->failed != 0 && !write_outage_will_narrow(sync->writer) &&
+           (!can_do_without_failed(sync) || can_use_spares(sync));
+}
+
 static int run(struct sync *sync, bool is_patient)
 {
     struct object_writer *writer = sync->writer;
@@ -494,8 +521,7 @@ static int run(struct sync *sync, bool is_patient)
                 io, sync->queue,
                 earlier(clock_mono_ms() + pause_ms, sync->deadline_ms));
         }
-        if (!is_patient && sync->failed != 0 &&
-            !write_outage_will_narrow(writer)) {
+        if (!is_patient && should_give_up(sync)) {
             sync->deadline_ms =
                 earlier(sync->deadline_ms,
                         clock_mono_ms() + (sync->running != 0 ? SYNC_GRACE_MS

@@ -4,7 +4,7 @@
 #include <check.h>
 
 #include "common/clock.h"
-#include "common/object/objio_impl.h"
+#include "common/object/object_writer.h"
 #include "common/object/policy.h"
 #include "tests/lib/objio_world.h"
 #include "tests/run_suite.h"
@@ -155,6 +155,19 @@ START_TEST(only_the_first_impossible_write_waits)
 }
 END_TEST
 
+START_TEST(a_sync_waits_for_a_slow_node_that_nothing_can_replace)
+{
+    struct cluster *c = new_cluster(6, &small42);
+
+    begin_object(c, 10000);
+    put_all(c);
+    block_fake_set_mode(c->fake, 1, FAKE_DOWN);
+    block_fake_set_delay(c->fake, 2, SYNC_GRACE_MS + 1000);
+    ck_assert_int_eq(object_writer_try_sync(c->writer), 0);
+    free_cluster(c);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("write_outage");
@@ -170,6 +183,8 @@ int main(void)
     tcase_add_test(tcase, full_nodes_narrow_no_code);
     tcase_add_test(tcase, a_spilled_object_does_not_wait_for_its_nodes);
     tcase_add_loop_test(tcase, only_the_first_impossible_write_waits, 0, 2);
+    tcase_add_test(tcase,
+                   a_sync_waits_for_a_slow_node_that_nothing_can_replace);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
