@@ -319,6 +319,9 @@ static int load_root(struct client *client, const Gabion__SavedRoot *saved)
     if (rc == 0 && saved->attr != NULL) {
         inode_load_attr(client->root_inode, saved->attr);
     }
+    if (saved->space != NULL) {
+        client_load_space(client, saved->space);
+    }
     return rc != 0 ? rc : fs_snapshots_init(client, 0, NULL, NULL);
 }
 

@@ -43,7 +43,7 @@
 
 /* The last results of client/api/fs_outage.h; zeros if there is none. */
 struct known_root {
-    pthread_mutex_t lock; /* guards all below; no other is taken under it */
+    pthread_mutex_t lock; /* guards all below; precedes only the ledger's */
     struct fs_attr snapshot_attr CACHED;
     struct statvfs space CACHED;
     int64_t recorded_ctime_ns CACHED; /* of the attributes in the ledger */
@@ -139,6 +139,9 @@ static inline const Gabion__SavedMount *client_inheritance(
 
 /* Enter the mounted directory in the ledger, if it has changed. */
 void client_record_root(struct client *client);
+
+/* Take a predecessor's last result of statfs(2), for use during an outage. */
+void client_load_space(struct client *client, const Gabion__SavedSpace *saved);
 
 /* Start following the map, and create the components that query the watch.
  * Errors: those of map_watch_new() */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cluster/map/topology.h"
+#include "cluster/validate/validate.h"
 #include "common/object/write_outage.h"
 #include "common/thread/lock_guard.h"
 
@@ -201,16 +202,14 @@ static void reply_stat(const struct stat_result *result)
     }
 }
 
-void client_record_root(struct client *client)
+/* With `space`, that becomes the last result of statfs(2). */
+static void record_root(struct client *client, const struct statvfs *space)
 {
     Gabion__SavedRoot saved = GABION__SAVED_ROOT__INIT;
+    Gabion__SavedSpace saved_space = GABION__SAVED_SPACE__INIT;
     struct known_root *known = &client->known_root;
-    Gabion__Attr attr;
+    Gabion__Attr attr = inode_last_attr(client->root_inode);
 
-    if (client->config.ledger == NULL) {
-        return;
-    }
-    attr = inode_last_attr(client->root_inode);
     attr.base.descriptor = &gabion__attr__descriptor; /* if it is unknown */
     saved.depth = client->root_depth;
     saved.is_read_only = client->is_read_only;
@@ -218,12 +217,43 @@ void client_record_root(struct client *client)
     saved.snapshot_root = client->snapshot_root;
     saved.attr = attr.mode != 0 ? &attr : NULL;
     LOCK_GUARD(&known->lock);
-    if (attr.mode == 0 || client->snapshot_root != 0 ||
+    if (space != NULL) {
+        known->space = *space;
+    }
+    saved_space.block_size = (uint32_t)known->space.f_bsize;
+    saved_space.n_blocks = known->space.f_blocks;
+    saved_space.n_free_blocks = known->space.f_bfree;
+    saved_space.n_inodes = known->space.f_files;
+    saved_space.n_free_inodes = known->space.f_ffree;
+    saved.space = saved_space.block_size != 0 ? &saved_space : NULL;
+    if (space != NULL || attr.mode == 0 || client->snapshot_root != 0 ||
         attr.ctime_ns != known->recorded_ctime_ns) {
         known->recorded_ctime_ns = attr.ctime_ns;
         ledger_put(client->config.ledger, LEDGER_KEY(LEDGER_ROOT, 0, 0),
                    &saved.base);
     }
+}
+
+void client_record_root(struct client *client)
+{
+    if (client->config.ledger != NULL) {
+        record_root(client, NULL);
+    }
+}
+
+void client_load_space(struct client *client, const Gabion__SavedSpace *saved)
+{
+    LOCK_GUARD(&client->known_root.lock);
+    client->known_root.space =
+        (struct statvfs){ .f_bsize = saved->block_size,
+                          .f_frsize = saved->block_size,
+                          .f_blocks = saved->n_blocks,
+                          .f_bfree = saved->n_free_blocks,
+                          .f_bavail = saved->n_free_blocks,
+                          .f_files = saved->n_inodes,
+                          .f_ffree = saved->n_free_inodes,
+                          .f_favail = saved->n_free_inodes,
+                          .f_namemax = NAME_LENGTH_MAX };
 }
 
 /* The kernel requests the attributes of an open directory to revalidate its
@@ -295,25 +325,33 @@ void fs_outage_learn_root(struct client *client)
     }
 }
 
-void fs_outage_learn_space(struct client *client)
+/* Errors: -ETIMEDOUT */
+static int get_known_space(struct client *client, struct statvfs *ret_stat)
 {
-    if (client->map->n_nodes <= TOPOLOGY_SMALL_MAX) {
-        statfs_cache_prime(&client->statfs);
-    }
+    LOCK_GUARD(&client->known_root.lock);
+    *ret_stat = client->known_root.space;
+    return ret_stat->f_bsize != 0 ? 0 : -ETIMEDOUT;
 }
 
 /* The last result has the root's quotas, which the figures of the nodes lack.
  */
 static int get_last_space(struct client *client, struct statvfs *ret_stat)
 {
-    struct known_root *known = &client->known_root;
-
-    (void)pthread_mutex_lock(&known->lock);
-    *ret_stat = known->space;
-    (void)pthread_mutex_unlock(&known->lock);
-    return ret_stat->f_bsize != 0
+    return get_known_space(client, ret_stat) == 0
                ? 0
                : fs_outage_statfs_last(client, client->root, ret_stat);
+}
+
+void fs_outage_learn_space(struct client *client)
+{
+    struct statvfs space;
+
+    if (client->map->n_nodes <= TOPOLOGY_SMALL_MAX) {
+        statfs_cache_prime(&client->statfs);
+    }
+    if (get_last_space(client, &space) == 0) {
+        record_root(client, &space);
+    }
 }
 
 int fs_outage_statfs_root(struct client *client, struct statvfs *ret_stat)
@@ -326,8 +364,7 @@ int fs_outage_statfs_root(struct client *client, struct statvfs *ret_stat)
     rc = is_cut_off(client) ? -EINTR : fs_statfs(client, ino, ret_stat);
     fetching = NULL;
     if (rc == 0) {
-        LOCK_GUARD(&client->known_root.lock);
-        client->known_root.space = *ret_stat;
+        record_root(client, ret_stat);
     }
     return rc != 0 && is_cut_off(client) ? get_last_space(client, ret_stat)
                                          : rc;
@@ -393,5 +430,8 @@ int fs_outage_statfs_last(struct client *client,
                           ? find_last_attr(client, ino).policy
                           : 0;
 
-    return statfs_cache_get_last(&client->statfs, policy, ret_stat);
+    /* A successor that has reached no node knows only the root's figures. */
+    return statfs_cache_get_last(&client->statfs, policy, ret_stat) == 0
+               ? 0
+               : get_known_space(client, ret_stat);
 }

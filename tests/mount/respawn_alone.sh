@@ -79,6 +79,7 @@ anonymous=$(awk '/^RssAnon/ {print $2}' "/proc/$(cat "$pid_file")/status")
 : >"$work/turn"
 wait_until 60 grep -q "not connected, waiting" "$log" || fail "the outage is not noticed"
 [ "$(stat -c %a "$mnt")" = 755 ] || fail "the mount point has no attributes"
+[ "$(stat -f -c %b "$mnt")" -gt 0 ] || fail "the mount has no size"
 crash
 start_cluster
 cat "$work/ready"
