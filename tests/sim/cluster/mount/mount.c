@@ -228,9 +228,12 @@ static bool command(const struct mount *mount,
 
 bool mount_upgrade(struct mount *mount)
 {
-    return mount->kind != MOUNT_GATEWAY && mount->is_up &&
-           !mount->life->holds_calls &&
-           command(mount, UPGRADE_REQUEST_XATTR, UPGRADE_REPLY_SUCCESS);
+    if (mount->kind == MOUNT_GATEWAY || !mount->is_up ||
+        mount->life->holds_calls) {
+        return false;
+    }
+    mount->upgraded_ns = now_ns();
+    return command(mount, UPGRADE_REQUEST_XATTR, UPGRADE_REPLY_SUCCESS);
 }
 
 static int unmount(struct mount *mount, bool is_final)

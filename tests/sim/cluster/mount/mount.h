@@ -44,6 +44,7 @@ struct mount {
     /* How often a crash has been left to a successor, and when last. */
     unsigned n_respawns;
     int64_t crashed_ns;
+    int64_t upgraded_ns;       /* when the last attempt began */
     struct wait_queue changed; /* woken when any of these changes */
     struct mount_life *life;   /* owned; only mount/ uses it */
 };

@@ -125,6 +125,8 @@ bool handle_sync(struct actor *actor, struct handle *handle)
         return false;
     }
     handle->synced_ns = call->begin_ns;
+    inode->synced_ns = call->begin_ns;
+    inode->synced_by = actor->mount;
     /* durability.md, "Expired locks". */
     if (is_fenced && handle->has_written) {
         sim_fail("expired lock", "%s: %s has succeeded", actor->mount->name,

@@ -176,6 +176,18 @@ static bool syncs_after_expiry(const struct failure *f)
                                     MAX(f->opened_ns, f->handle->synced_ns));
 }
 
+/* A successor does not know which descriptors the loss had concerned. */
+static bool inherits_loss(const struct failure *f)
+{
+    int64_t from_ns = f->inode != NULL && f->inode->synced_by == f->mount
+                          ? f->inode->synced_ns
+                          : 0;
+
+    return f->call->is_sync &&
+           MAX(f->mount->crashed_ns, f->mount->upgraded_ns) > from_ns &&
+           contact_may_have_expired(f->mount, from_ns);
+}
+
 /* Another descriptor may have the lock. No fsync ends a fence. */
 static bool is_fenced(const struct failure *f)
 {
@@ -265,6 +277,11 @@ static const struct excuse {
     EXCUSE(syncs_after_expiry,
            "durability.md",
            "the next `fsync` on each of its descriptors fails with `EIO`.",
+           EIO),
+    EXCUSE(inherits_loss,
+           "durability.md",
+           "After an upgrade or a crash, the first `fsync` of that file or "
+           "directory fails also on a new descriptor.",
            EIO),
     EXCUSE(is_fenced,
            "durability.md",

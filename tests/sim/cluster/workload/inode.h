@@ -47,6 +47,8 @@ struct inode {
      */
     int64_t needed_ns;
     const struct mount *needed_by; /* borrowed */
+    int64_t synced_ns;             /* when its last successful fsync began */
+    const struct mount *synced_by; /* borrowed */
     /* It must survive a conflict, if only under another name. */
     bool is_promised;
     struct cell attributes[N_ATTRIBUTES];
