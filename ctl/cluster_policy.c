@@ -74,7 +74,7 @@ static void report_refusal(void *context, uint64_t ino, int rc)
     walk->n_refused++;
 }
 
-/* Converting a tree to another coding must not decrypt parts of it. `attr` is
+/* Another coding must not decrypt anything. `attr` is
  * NULL if the inode's attributes are not known yet. */
 static int choose_policy(struct walk *walk,
                          uint64_t ino,
@@ -86,7 +86,7 @@ static int choose_policy(struct walk *walk,
     int rc = 0;
 
     *ret_policy = walk->policy;
-    if ((walk->policy & POLICY_ENCRYPTED) != 0 || !tree_call_has(call, "R") ||
+    if ((walk->policy & POLICY_ENCRYPTED) != 0 ||
         tree_call_has(call, "decrypt")) {
         return 0;
     }
@@ -151,6 +151,18 @@ static int change_tree(struct walk *walk, const struct tree_path *path)
     return rc;
 }
 
+void cluster_policy_note_kept(uint64_t n)
+{
+    if (n > 0) {
+        (void)fprintf(stderr,
+                      "gabion: %" PRIu64
+                      " %s encrypted, because --decrypt was not given\n",
+                      n,
+                      n == 1 ? "file or directory stays"
+                             : "files or directories stay");
+    }
+}
+
 int cluster_policy_set(const struct tree_call *call,
                        const struct tree_path *path,
                        struct errmsg *msg)
@@ -178,13 +190,7 @@ int cluster_policy_set(const struct tree_call *call,
         call->map->feature_level >= FEATURE_LEVEL_TRASH) {
         rc = trash_follow_policy_as(call, 0, msg);
     }
-    if (rc == 0 && walk.n_kept_encrypted > 0) {
-        (void)fprintf(stderr,
-                      "gabion: %" PRIu64
-                      " files or directories stay encrypted, because --decrypt "
-                      "was not given\n",
-                      walk.n_kept_encrypted);
-    }
+    cluster_policy_note_kept(walk.n_kept_encrypted);
     if (rc == 0 && walk.n_refused > 0) {
         errmsg_set(msg, "%" PRIu64 " files or directories could not be changed",
                    walk.n_refused);

@@ -24,3 +24,6 @@ MUST_CHECK int cluster_policy_get(const struct tree_call *call,
 MUST_CHECK int cluster_policy_set(const struct tree_call *call,
                                   const struct tree_path *path,
                                   struct errmsg *msg);
+
+/* Say on standard error how many inodes have kept their encryption, if any. */
+void cluster_policy_note_kept(uint64_t n);

@@ -107,20 +107,40 @@ static bool encrypts(const char *policy)
            (suffixes & POLICY_ENCRYPTED) != 0;
 }
 
-static bool is_encrypted(const char *path)
-{
-    char policy[POLICY_TEXT_SIZE] = "";
+/* The policy to set, and what encrypted inodes get instead. */
+struct wish {
+    const char *policy;    /* borrowed */
+    const char *encrypted; /* borrowed; NULL: the same */
+    uint64_t n_kept;
+};
 
-    return getxattr(path, NAME, policy, sizeof policy - 1) > 0 &&
-           encrypts(policy);
+static const char *add_encryption(const char *policy, struct arena *arena)
+{
+    const char *cold = strcasestr(policy, "then");
+    int length = (int)(cold != NULL ? (size_t)(cold - policy) : strlen(policy));
+
+    return arena_printf(arena, "%.*s,encrypted %s", length, policy,
+                        policy + length);
 }
 
-static void warn_of_decryption(const char *path, FILE *errors)
+/* An inode whose policy cannot be read might be encrypted, and is left alone.
+ */
+static int grant(const char *path, struct wish *wish, struct errmsg *msg)
 {
-    (void)fprintf(errors,
-                  "gabion: warning: %s is no longer encrypted: to undo that, "
-                  "give it a policy with \",encrypted\", with -R\n",
-                  path);
+    char old[POLICY_TEXT_SIZE] = "";
+    bool keeps;
+    int rc;
+
+    if (wish->encrypted != NULL &&
+        getxattr(path, NAME, old, sizeof old - 1) < 0) {
+        rc = -errno;
+        explain(path, -rc, msg);
+        return rc;
+    }
+    keeps = encrypts(old);
+    rc = set_one(path, keeps ? wish->encrypted : wish->policy, msg);
+    wish->n_kept += rc == 0 && keeps;
+    return rc;
 }
 
 /* The inodes below a directory that get a policy. */
@@ -129,7 +149,6 @@ struct selection {
     /* Only the files whose paths below it start with this, apart from their
      * slashes. NULL: all files and directories. */
     const char *code;
-    bool warns; /* of each tree that was encrypted */
 };
 
 static bool is_selected(const struct selection *selection, const FTSENT *entry)
@@ -148,28 +167,9 @@ static bool is_selected(const struct selection *selection, const FTSENT *entry)
     return entry->fts_info == FTS_F;
 }
 
-/* `fts_number` is 1 for an entry that a warning has covered. */
-static int set_entry(FTSENT *entry,
-                     const struct selection *selection,
-                     const char *policy,
-                     FILE *errors,
-                     struct errmsg *msg)
-{
-    bool is_covered = entry->fts_parent->fts_number != 0;
-    bool warns =
-        selection->warns && !is_covered && is_encrypted(entry->fts_path);
-    int rc = set_one(entry->fts_path, policy, msg);
-
-    if (rc == 0 && warns) {
-        warn_of_decryption(entry->fts_path, errors);
-    }
-    entry->fts_number = is_covered || (rc == 0 && warns);
-    return rc;
-}
-
 static int set_below(FTS *tree,
                      const struct selection *selection,
-                     const char *policy,
+                     struct wish *wish,
                      FILE *errors,
                      struct errmsg *msg)
 {
@@ -184,7 +184,7 @@ static int set_below(FTS *tree,
             rc = -entry->fts_errno;
             explain(entry->fts_path, entry->fts_errno, msg);
         } else if (entry->fts_level > 0 && is_selected(selection, entry)) {
-            rc = set_entry(entry, selection, policy, errors, msg);
+            rc = grant(entry->fts_path, wish, msg);
         }
         if (rc != 0 && rc != -ENOENT) { /* removed in the meantime */
             (void)fprintf(errors, "gabion: %s\n", msg->text);
@@ -203,7 +203,7 @@ static int set_below(FTS *tree,
 }
 
 static int set_selected(struct selection selection,
-                        const char *policy,
+                        struct wish *wish,
                         FILE *errors,
                         struct errmsg *msg)
 {
@@ -218,7 +218,7 @@ static int set_selected(struct selection selection,
         errmsg_set(msg, "%s: %s", selection.root, err_text(rc));
         return rc;
     }
-    rc = set_below(tree, &selection, policy, errors, msg);
+    rc = set_below(tree, &selection, wish, errors, msg);
     (void)fts_close(tree);
     return rc;
 }
@@ -254,8 +254,8 @@ static int set_versions(const char *directory,
         end = history_escape(*c, end);
     }
     *history_escape('/', end) = '\0';
-    return set_selected((struct selection){ history, code, false }, policy,
-                        errors, msg);
+    return set_selected((struct selection){ history, code },
+                        &(struct wish){ .policy = policy }, errors, msg);
 }
 
 /* A failure is no error, because a restore encrypts what it brings back. */
@@ -282,34 +282,28 @@ static void set_trash(const char *path,
 /* Set the policy of a path on a mount, and with -R of everything in the
  * directory. Entries that cannot be changed are reported to `errors`, and the
  * others are still changed. The directory's trash is included if the call's
- * identity gives access to it. Scripts rely on -R to decrypt, so that only
- * warns.
+ * identity gives access to it.
  *
  * Errors, described in `msg`: those of path_policy_get(); the setxattr(2)
  * error of one of the entries; those of trash_follow_policy() */
 static int path_policy_set(const struct tree_call *call,
+                           struct wish *wish,
                            FILE *errors,
                            struct errmsg *msg)
 {
     const char *path = call->operands[0];
     const char *policy = call->operands[1];
-    bool warns = !encrypts(policy) && !tree_call_has(call, "decrypt");
-    bool warns_of_top = warns && is_encrypted(path);
     char copy[PATH_MAX];
-    int rc = set_one(path, policy, msg);
+    int rc = grant(path, wish, msg);
 
     if (rc != 0 || !tree_call_has(call, "R")) {
         return rc;
-    }
-    if (warns_of_top) {
-        warn_of_decryption(path, errors);
     }
     if (snprintf(copy, sizeof copy, "%s", path) >= (int)sizeof copy) {
         errmsg_set(msg, "%s", err_text(ENAMETOOLONG));
         return -ENAMETOOLONG;
     }
-    rc = set_selected((struct selection){ copy, NULL, warns && !warns_of_top },
-                      policy, errors, msg);
+    rc = set_selected((struct selection){ copy, NULL }, wish, errors, msg);
     set_trash(path, policy, call->identity, errors);
     if (!encrypts(policy) || realpath(path, copy) == NULL) {
         return rc;
@@ -404,8 +398,18 @@ static int run_on_mount(const struct tree_call *call,
                         struct errmsg *msg)
 {
     const char *path = call->operands[0];
-    int rc = call->operands[1] != NULL ? path_policy_set(call, stderr, msg) : 0;
+    struct wish wish = { .policy = call->operands[1] };
+    struct arena arena = { 0 };
+    int rc = 0;
 
+    if (wish.policy != NULL) {
+        if (!encrypts(wish.policy) && !tree_call_has(call, "decrypt")) {
+            wish.encrypted = add_encryption(wish.policy, &arena);
+        }
+        rc = path_policy_set(call, &wish, stderr, msg);
+        cluster_policy_note_kept(wish.n_kept);
+    }
+    arena_close(&arena);
     return rc == 0 && wants_output(call) ? path_policy_get(path, ret_texts, msg)
                                          : rc;
 }
@@ -483,8 +487,7 @@ static const char help[] =
     "  --after TIME     the time without use for that, or never (default: 30d)\n"
     "  -R               also set the policy of everything below the directory; with\n"
     "                   an administrator's identity, also in its trash\n"
-    "  --decrypt        let -R remove encryption. Otherwise it keeps that for a path\n"
-    "                   in the cluster, and removes it with a warning on a mount\n" JSON_OPTION
+    "  --decrypt        remove encryption; otherwise encrypted files stay so\n" JSON_OPTION
     "\n"
     "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
     "\n"

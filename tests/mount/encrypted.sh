@@ -116,7 +116,7 @@ PY
 wait_until 100 is_stored "inline,encrypted 2+1,encrypted" "$mnt"/later/f* || fail "the files are not encrypted"
 remount
 verify_files later "$mnt/later" "encrypted"
-policy "$mnt/later" default -R
+policy "$mnt/later" default -R --decrypt
 wait_until 100 is_stored "inline 4+2" "$mnt"/later/f* || fail "the files are still encrypted"
 remount
 verify_files later "$mnt/later" "decrypted"

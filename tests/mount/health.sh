@@ -68,10 +68,14 @@ check_recursion() {
     has_policy /tree/plain copies:3 || fail "a plain file has become encrypted"
     gabion policy /tree/removed default -R --decrypt
     wait_until 60 has_policy "$mnt/tree/removed" copies:3 || fail "--decrypt keeps the encryption"
-    gabion policy "$mnt/tree" default -R 2>"$work/said"
-    [ "$(grep -o '/tree.* is no longer' "$work/said")" = "/tree/secret is no longer" ] ||
-        fail "wrong warnings: $(cat "$work/said")"
-    wait_until 60 has_policy /tree/secret/file copies:3 || fail "-R on a mount keeps the encryption"
+    gabion policy "$mnt/tree" copies:2 --cold copies:3 -R 2>&1 | contains "2 files or directories stay encrypted" ||
+        fail "the command does not say what stays encrypted"
+    for path in /tree/secret/file "$mnt/tree/secret/file"; do
+        gabion policy "$path" copies:3
+        has_policy "$path" copies:3,encrypted || fail "$path has $(gabion policy "$path")"
+    done
+    gabion policy "$mnt/tree" default -R --decrypt
+    wait_until 60 has_policy /tree/secret/file copies:3 || fail "--decrypt on a mount keeps the encryption"
 }
 
 check_keys() {

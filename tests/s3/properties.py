@@ -237,7 +237,7 @@ class Properties(webhooks.TestCase):
         for row in "POLICY", "TIERS", "ENCRYPTION":
             self.assertTrue(self.has(row, f"{row}/key"))
             self.assertEqual(self.get(f"{row}/key"), b"1")
-            gabion("policy", self.path(row), "default", "-R")
+            gabion("policy", self.path(row), "default", "-R", "--decrypt")
         gabion("snapshot", "rollback", f"{self.path()}@protected")
         self.check_rows(INHERITED, "rollback", "COPY", "STRONGER")
         self.check_rows(["LIFECYCLE"], "rollback", "COPY")
