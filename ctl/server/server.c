@@ -80,6 +80,7 @@ static int step(struct server *server)
     if (server->nodes.children.has_hangup) {
         handle_hangup(server);
     }
+    server_state_follow(&server->nodes.disks);
     if (server_https_is_renewed(&server->https)) {
         (void)fputs(
             "restarting S3 and the dashboard with the new HTTPS certificate\n",

@@ -477,7 +477,9 @@ int server_disks_open(struct server_disks *disks,
     bool is_named[HOST_DISKS_MAX] = { false };
     int rc;
 
-    *disks = (struct server_disks){ .options = options, .record_lock = -1 };
+    *disks = (struct server_disks){ .options = options,
+                                    .record_lock = -1,
+                                    .file_watch = -1 };
     rc = list_dirs(disks, is_named, msg);
     if (rc == 0) {
         rc = server_create_is_due(disks) ? server_create_run(disks, msg)
@@ -510,6 +512,9 @@ void server_disks_close(struct server_disks *disks)
     }
     if (disks->record_lock >= 0) {
         (void)close(disks->record_lock);
+    }
+    if (disks->file_watch >= 0) {
+        (void)close(disks->file_watch);
     }
     arena_close(&disks->arena);
 }

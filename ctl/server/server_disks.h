@@ -63,6 +63,7 @@ struct server_disks {
     /* See server_state.h. */
     struct local_server *record;
     int record_lock;   /* owned; or -1 */
+    int file_watch;    /* owned: an inotify descriptor; or -1 */
     const char *files; /* the directory with admin.pem, for the children */
     const char *seeds; /* comma-separated addresses */
 

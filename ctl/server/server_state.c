@@ -3,7 +3,9 @@
 #include <assert.h>
 #include <errno.h>
 #include <ftw.h>
+#include <stdalign.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <unistd.h>
 
 #include "cli/node_files.h"
@@ -254,6 +256,45 @@ void server_state_expect(struct server_disks *disks,
     save(disks->record);
 }
 
+/* Polling the files would stall the server on a disk that hangs. */
+static void watch_files(struct server_disks *disks, const char *config)
+{
+    if (disks->file_watch < 0) {
+        disks->file_watch = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    }
+    if (disks->file_watch < 0 ||
+        inotify_add_watch(disks->file_watch, config,
+                          IN_CLOSE_WRITE | IN_MOVED_TO) < 0) {
+        (void)fprintf(stderr,
+                      "warning: cannot watch %s, so send SIGHUP after "
+                      "replacing admin.pem: %s\n",
+                      config, err_text(-errno));
+    }
+}
+
+void server_state_follow(struct server_disks *disks)
+{
+    alignas(struct inotify_event) char events[4096];
+    bool has_changed = false;
+    ssize_t size;
+
+    while (disks->file_watch >= 0 &&
+           (size = read(disks->file_watch, events, sizeof events)) > 0) {
+        for (const char *at = events; at < events + size;) {
+            const struct inotify_event *event = (const void *)at;
+
+            has_changed |=
+                (event->mask & IN_Q_OVERFLOW) != 0 ||
+                (event->len > 0 && (strcmp(event->name, "admin.pem") == 0 ||
+                                    strcmp(event->name, "authority.pem") == 0));
+            at += sizeof *event + event->len;
+        }
+    }
+    if (has_changed) {
+        server_state_publish(disks);
+    }
+}
+
 void server_state_publish(struct server_disks *disks)
 {
     const char *config = server_copies_dir(disks);
@@ -272,6 +313,9 @@ void server_state_publish(struct server_disks *disks)
     }
     if (disks->record_lock < 0) {
         return;
+    }
+    if (disks->config == NULL) {
+        watch_files(disks, config);
     }
     if (copy_files(disks, config, &why) != 0 ||
         claim_current(disks, &why) != 0) {

@@ -26,6 +26,10 @@ void server_state_expect(struct server_disks *disks,
  * `disks->files` and `disks->seeds`. Does nothing if no disk is ACTIVE. */
 void server_state_publish(struct server_disks *disks);
 
+/* Publish again if an identity has been replaced on the disk. It does not wait.
+ */
+void server_state_follow(struct server_disks *disks);
+
 /* Remove the disk of a node from the record. Its path counts as replaced. */
 void server_state_forget_node(struct server_disks *disks, uint32_t node);
 

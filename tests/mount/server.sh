@@ -59,6 +59,14 @@ GABION_S3_ACCESS_KEY=ann gabion s3 user add ann --import >/dev/null
 GABION_S3_ACCESS_KEY=ann s3 letters -X PUT
 ! grep -rqsF "$GABION_S3_SECRET_KEY" . "$log" || fail "the secret key is stored or logged"
 
+# The gateway follows a new admin.pem on the disks, so the old one can be revoked.
+cp c/config/admin.pem "$work/lost.pem"
+gabion identity admin/second "$work/new.pem" >/dev/null
+for disk in a b c; do cp "$work/new.pem" $disk/config/admin.pem; done
+wait_until 60 cmp -s "$work/new.pem" "$work/state/gabion-server/current/admin.pem" || fail "the server keeps the old identity"
+gabion identity revoke "$work/lost.pem" >/dev/null
+wait_until 60 has_object 2>/dev/null || fail "the gateway has the revoked identity"
+
 kill -9 "$(pgrep -P "${loads[0]}" -x gabion-s3)"
 wait_until 60 has_object 2>/dev/null || fail "the gateway is not restarted"
 GABION_S3_SECRET_KEY=another-secret gabion s3 user rotate admin --import >/dev/null

@@ -1,7 +1,9 @@
 /* What `gabion server` and `gabion disk` ask about their machine. It has no
- * table of filesystems, and no user but root. */
+ * table of filesystems, no inotify, and no user but root. */
+#include <errno.h>
 #include <mntent.h>
 #include <pwd.h>
+#include <sys/inotify.h>
 #include <sys/stat.h>
 
 #include "tests/sim/cluster/os/process.h"
@@ -10,6 +12,8 @@
 REPLACE(umask);
 REPLACE(setmntent);
 REPLACE(getpwnam);
+REPLACE(inotify_init1);
+REPLACE(inotify_add_watch);
 
 mode_t sim_umask(mode_t mask)
 {
@@ -29,4 +33,18 @@ struct passwd *sim_getpwnam(const char *name)
 {
     (void)name;
     return NULL;
+}
+
+int sim_inotify_init1(int flags)
+{
+    (void)flags;
+    errno = ENOSYS;
+    return -1;
+}
+
+int sim_inotify_add_watch(int fd, const char *path, uint32_t mask)
+{
+    (void)fd, (void)path, (void)mask;
+    errno = EBADF;
+    return -1;
 }
