@@ -418,6 +418,8 @@ static int store(struct backup_run *work)
         record->stored.time_ms = result->created_ms;
         record->stored.snapshot = work->sending.config.snapshot->name;
         record->stored.backup = manifest_rank(result->id);
+        record->stored.other_backup = work->result.others;
+        record->stored.n_other_backup = result->n_others;
     }
     if (rc == 0) {
         (run->call->json ? print_json : print_text)(&work->config, result);

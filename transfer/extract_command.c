@@ -9,6 +9,7 @@
 
 #include "cli/output/json.h"
 #include "cli/output/size_text.h"
+#include "cluster/meta/property_table.h"
 #include "common/terminal/path_print.h"
 
 #include "transfer/archive/archive_rebuild.h"
@@ -348,6 +349,18 @@ static void print_result(const struct retrieval *work)
     }
 }
 
+static void print_omissions(void)
+{
+    PROPERTY_ASSERT(SCHEDULE, SEND, DROP);
+    PROPERTY_ASSERT(POLICY, SEND, DROP);
+    PROPERTY_ASSERT(TIERS, SEND, DROP);
+    (void)fputs(
+        "gabion: a backup has no snapshot schedules, storage policies or cold "
+        "policies: "
+        "set them again with gabion snapshot schedule and gabion policy\n",
+        stderr);
+}
+
 int command_receive_from(const struct command_run *run)
 {
     struct retrieval work = { .run = run };
@@ -367,6 +380,10 @@ int command_receive_from(const struct command_run *run)
     }
     if (rc == 0) {
         print_result(&work);
+    }
+    if (rc == 0 && !is_local && work.n_received > 0 &&
+        option(&work, "path") == NULL) {
+        print_omissions();
     }
     if (work.source.reader.damage.text[0] != '\0') {
         (void)fprintf(stderr, "gabion: warning: %s\n",

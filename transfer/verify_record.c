@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "transfer/archive/archive_damage.h"
+#include "transfer/archive/archive_rotation.h"
 #include "transfer/backup_record.h"
 
 static void disconnect(struct verify_record *record)
@@ -103,7 +104,7 @@ int verify_record_compare(const struct verify_record *record,
             last = job->stored;
         }
     }
-    if (last == NULL || archive_expect(archive, last->backup)) {
+    if (last == NULL || archive_rotation_expect(archive, last)) {
         return 0;
     }
     errmsg_set(msg,

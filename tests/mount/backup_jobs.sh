@@ -57,6 +57,23 @@ reported verification "newest backup.* is missing" verify
 reported backup "was set back" job
 verify
 
+echo "two disks that take turns"
+swap() { mv "$work/disk" "$work/away" && mv "$work/spare" "$work/disk" && mv "$work/away" "$work/spare"; }
+mkdir "$work/spare"
+swap
+reported backup vanished job
+job --adopt
+for _ in 1 2 3; do
+    swap
+    verify
+    job
+    job
+done
+cp -a "$work/disk" "$work/earlier"
+job
+rm -r "$work/disk" && mv "$work/earlier" "$work/disk"
+reported backup "was set back" job
+
 echo "backups with known damage do not displace intact ones"
 rotate() {
     gabion send /home --to "$work/rotten" --keep 4 "$@"

@@ -158,7 +158,7 @@ short_form_cluster 1 2
 up_and_mount
 mkdir "$mnt/data"
 refused "another cluster's" gabion send /data --to "$store" --keep 1
-gabion receive /data --from "$store" --snapshot s2
+gabion receive /data --from "$store" --snapshot s2 2>&1 | contains "no snapshot schedules" || fail "what is left behind is not named"
 same "$work/s2" "$mnt/data"
 gabion receive /data --from "$store" --json | grep '"received_backups": *3'
 gabion receive /data --from "$store" --json | grep '"received_backups": *0'

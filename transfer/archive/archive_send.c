@@ -75,15 +75,23 @@ static void hold_only(const struct sender *sender,
 static int reload(struct sender *sender)
 {
     const struct archive_send_config *config = sender->config;
+    struct archive_send_result *result = sender->result;
+    bool is_expected;
     int rc;
 
     archive_close(&sender->archive);
     rc = archive_init(&sender->archive, config->store, sender->msg);
-    if (rc == 0 &&
-        !archive_expect(&sender->archive, config->job->stored->backup)) {
-        sender->result->was_set_back = true;
+    if (rc != 0) {
+        return rc;
     }
-    return rc;
+    is_expected =
+        archive_rotation_expect(&sender->archive, config->job->stored);
+    if (sender->list == NULL) { /* this run has changed nothing yet */
+        result->was_set_back = !is_expected;
+        result->n_others = archive_rotation_update(
+            &sender->archive, config->job->stored, result->others);
+    }
+    return 0;
 }
 
 static struct archive_source source_of(const struct sender *sender)

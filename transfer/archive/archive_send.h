@@ -5,6 +5,7 @@
 #include "cluster/snapshot/snapshot_client.h"
 
 #include "transfer/archive/archive.h"
+#include "transfer/archive/archive_rotation.h"
 #include "transfer/send/send.h"
 
 /* All pointers are borrowed. */
@@ -35,6 +36,8 @@ struct archive_send_result {
     uint64_t sent_size; /* by this call; 0: it was already stored */
     bool has_resumed;
     bool was_set_back; /* the archive has lacked the job's last backup */
+    uint64_t others[ARCHIVE_ROTATION_MAX]; /* see archive_rotation_update() */
+    size_t n_others;
     struct archive_pruning pruning;
     int64_t spared_until_ms;
 };

@@ -5,6 +5,7 @@ transfer_sources += files(
   'archive_prune.c',
   'archive_rebuild.c',
   'archive_retention.c',
+  'archive_rotation.c',
   'archive_send.c',
   'archive_source.c',
   'manifest.c',
