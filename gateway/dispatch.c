@@ -70,6 +70,7 @@ static s3_handler *const handlers[S3_OP_COUNT] = {
     [S3_OP_HEAD_OBJECT] = handle_get_object,
     [S3_OP_DELETE_OBJECT] = handle_delete_object,
     [S3_OP_GET_OBJECT_ATTRIBUTES] = handle_get_object_attributes,
+    [S3_OP_RESTORE_OBJECT] = handle_restore_object,
     [S3_OP_GET_OBJECT_TAGGING] = handle_get_object_tagging,
     [S3_OP_PUT_OBJECT_TAGGING] = handle_put_object_tagging,
     [S3_OP_DELETE_OBJECT_TAGGING] = handle_delete_object_tagging,

@@ -87,6 +87,7 @@ static const struct action actions[S3_OP_COUNT] = {
     [S3_OP_GET_OBJECT] = READS("GetObject", OBJECT, READ),
     [S3_OP_HEAD_OBJECT] = READS("GetObject", OBJECT, READ),
     [S3_OP_GET_OBJECT_ATTRIBUTES] = READS("GetObjectAttributes", OBJECT, READ),
+    [S3_OP_RESTORE_OBJECT] = READS("RestoreObject", OBJECT, NONE),
     [S3_OP_GET_OBJECT_TAGGING] = READS("GetObjectTagging", OBJECT, NONE),
     [S3_OP_PUT_OBJECT_TAGGING] = CHANGES("PutObjectTagging", OBJECT, NONE),
     [S3_OP_DELETE_OBJECT_TAGGING] =
@@ -150,7 +151,6 @@ static const char *const unimplemented[] = {
     "s3:ReplicateDelete",
     "s3:ReplicateObject",
     "s3:ReplicateTags",
-    "s3:RestoreObject",
     NULL,
 };
 

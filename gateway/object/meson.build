@@ -12,6 +12,7 @@ gateway_sources += files(
   'precondition.c',
   'put_object.c',
   'range.c',
+  'restore_object.c',
   'storage_class.c',
   'tags.c',
 )

@@ -52,6 +52,7 @@ static const char *const names[S3_OP_COUNT] = {
     [S3_OP_HEAD_OBJECT] = "HeadObject",
     [S3_OP_DELETE_OBJECT] = "DeleteObject",
     [S3_OP_GET_OBJECT_ATTRIBUTES] = "GetObjectAttributes",
+    [S3_OP_RESTORE_OBJECT] = "RestoreObject",
     [S3_OP_GET_OBJECT_TAGGING] = "GetObjectTagging",
     [S3_OP_PUT_OBJECT_TAGGING] = "PutObjectTagging",
     [S3_OP_DELETE_OBJECT_TAGGING] = "DeleteObjectTagging",

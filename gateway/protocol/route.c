@@ -75,6 +75,7 @@ static const struct route object_routes[] = {
     { "GET", "legal-hold", S3_OP_GET_OBJECT_LEGAL_HOLD },
     { "PUT", "legal-hold", S3_OP_PUT_OBJECT_LEGAL_HOLD },
     { "GET", "attributes", S3_OP_GET_OBJECT_ATTRIBUTES },
+    { "POST", "restore", S3_OP_RESTORE_OBJECT },
     { "GET", "tagging", S3_OP_GET_OBJECT_TAGGING },
     { "PUT", "tagging", S3_OP_PUT_OBJECT_TAGGING },
     { "DELETE", "tagging", S3_OP_DELETE_OBJECT_TAGGING },

@@ -41,7 +41,6 @@ static const struct {
 } others[] = {
     { "GET", "session", "CreateSession" },
     { "GET", "torrent", "GetObjectTorrent" },
-    { "POST", "restore", "RestoreObject" },
     { "POST", "select", "SelectObjectContent" },
     { "PUT", "encryption", "UpdateObjectEncryption" },
     { "PUT", "metadataInventoryTable",

@@ -289,6 +289,19 @@ static const struct element notification[] = {
     { 0 },
 };
 
+static const struct element retrieval[] = {
+    { "Tier", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element restore[] = {
+    { "Days", ONCE, NULL },
+    { "Description", ONCE, NULL },
+    { "GlacierJobParameters", ONCE, retrieval },
+    { "Tier", ONCE, NULL },
+    { 0 },
+};
+
 static const struct element documents[] = {
     { "AccessControlPolicy", ONCE, acl },
     { "CORSConfiguration", ONCE, cors },
@@ -301,6 +314,7 @@ static const struct element documents[] = {
     { "ObjectLockConfiguration", ONCE, object_lock },
     { "OwnershipControls", ONCE, ownership },
     { "PublicAccessBlockConfiguration", ONCE, public_access },
+    { "RestoreRequest", ONCE, restore },
     { "Retention", ONCE, retention },
     { "ServerSideEncryptionConfiguration", ONCE, encryption },
     { "Tagging", ONCE, tagging },

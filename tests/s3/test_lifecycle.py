@@ -160,6 +160,13 @@ class ShortDays(LifecycleTestCase):
             self.assertEqual(self.get(key), body)
         with self.assertFails(400, "InvalidStorageClass"):
             self.put("f", StorageClass="<tape>")
+        wish = {"Days": 1, "GlacierJobParameters": {"Tier": "Bulk"}}
+        self.s3.restore_object(**at, Key="c", RestoreRequest=wish)
+        self.s3.restore_object(**at, Key="c")
+        with self.assertFails(404, "NoSuchKey"):
+            self.s3.restore_object(**at, Key="f", RestoreRequest=wish)
+        with self.assertFails(400, "MalformedXML"):
+            self.s3.restore_object(**at, Key="c", RestoreRequest={"Type": "SELECT"})
 
     def test_transitions_move_locked_versions_and_change_no_time(self):
         self.new_tiered_bucket(ObjectLockEnabledForBucket=True)

@@ -76,7 +76,7 @@ class Protocol(ServerTestCase):
         for method, target, headers in [
                 ("DELETE", f"/{self.bucket}?replication", {}),
                 ("PUT", f"/{self.bucket}?website", {}),
-                ("POST", f"{key}?restore", {}),
+                ("POST", f"{key}?select", {}),
                 ("PUT", key, {"x-amz-server-side-encryption": "aws:kms"}),
                 ("PUT", key, {"x-amz-website-redirect-location": "/"}),
                 ("PUT", key, {"x-amz-write-offset-bytes": "3"}),

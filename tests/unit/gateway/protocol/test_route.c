@@ -77,7 +77,7 @@ static const struct {
     { "DELETE", "/b?tagging&policy", S3_NOT_IMPLEMENTED },
     { "GET", "/b?metadataTable", S3_NOT_IMPLEMENTED },
     { "GET", "/b/k?torrent", S3_NOT_IMPLEMENTED },
-    { "POST", "/b/k?restore&versionId=1", S3_NOT_IMPLEMENTED },
+    { "POST", "/b/k?select&versionId=1", S3_NOT_IMPLEMENTED },
     { "PUT", "/b/k?policy", S3_NOT_IMPLEMENTED },
     { "POST", "/b/k", S3_NOT_IMPLEMENTED },
     { "PATCH", "/b/k", S3_NOT_IMPLEMENTED },
