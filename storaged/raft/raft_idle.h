@@ -4,8 +4,8 @@
  * up to date, the leader stops the group's clock after each heartbeat, and the
  * heartbeat tells the followers to stop theirs for as long. No timer expires
  * meanwhile, so heartbeats go out at RAFT_IDLE_BEATS times the usual interval.
- * Any other message or write starts the clock again. A lost leader is detected
- * later by at most one pause.
+ * Any other message, or a write of the leader, starts the clock again. A lost
+ * leader is detected later by at most one pause.
  *
  * Raft's safety does not depend on clocks. A follower that misses the message
  * polls for votes, which the others refuse and which wakes the leader. The

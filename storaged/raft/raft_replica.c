@@ -43,7 +43,10 @@ static void on_persist(void *context, const struct raft_write *write)
 {
     struct node_replica *replica = context;
 
-    raft_idle_wake(&replica->idle, replica->node->now_ms);
+    /* A follower that trims its log must not expect a heartbeat any sooner. */
+    if (replica->raft != NULL && raft_group_is_leader(replica->raft)) {
+        raft_idle_wake(&replica->idle, replica->node->now_ms);
+    }
     if (replica->broken == 0) {
         replica->broken = writer_add(replica, write);
     }
