@@ -342,6 +342,7 @@ int map_watch_new(struct rpc_client *rpc,
     watch->follow.rpc = rpc;
     watch->follow.should_abort = should_abort;
     watch->follow.context = watch;
+    link_faults_watch(rpc, map, 0); /* it may be from the ledger */
     rc = worker_start(&watch->worker, "map-watch", poll_map, watch, 0);
     if (rc == 0) {
         rc = start_time(watch);

@@ -44,7 +44,7 @@ start_nodes
 recovers
 add_client reader --mode ro >/dev/null
 mkdir "$work/reader"
-inside $client "${dev_cluster[@]}" mount "$mnt" >/dev/null
+inside $client "${dev_cluster[@]}" mount "$mnt" respawn >/dev/null
 
 echo "a client does not reach the leader"
 drop $client 1
@@ -54,6 +54,10 @@ await_status "'mount $mnt on' in warnings and 'cannot reach node 1, so calls go 
 admin_host=$client gabion config set dead_after ${DEAD_AFTER}s >/dev/null
 must_log 'audit act=.*Administer who=admin/.* from=ipv4:10.77.0.101:[0-9]*,via='
 ! is_logged 'better links' || fail "a client has moved the leader"
+
+echo "nor does its successor"
+kill -9 "$(mount_pid)"
+works respawned
 
 echo "status runs on a machine that does not reach a follower"
 mend_all
