@@ -36,6 +36,7 @@ struct call {
     int64_t begin_ns;
     int64_t end_ns;
     bool is_sync;       /* fsync(2) */
+    bool checks_room;   /* fallocate(2), which fails before any node refuses */
     bool awaits_lock;   /* it may wait for as long as other programs like */
     bool has_own_files; /* it stands for many calls, on files without a model */
 

@@ -338,6 +338,7 @@ void data_allocate(struct actor *actor,
     if (zeroes) {
         set_all(inode->records, call, span, 0);
     }
+    call->checks_room = true;
     rc = sys_fallocate(actor->program, handle->fd, mode,
                        span.first * inode->record_size, size_of(inode, span));
     (void)actor_end(actor, call, handle, rc);

@@ -117,7 +117,8 @@ static bool has_stalled_data(const struct failure *f)
 static bool lacks_space(const struct failure *f)
 {
     return stores(f) &&
-           has_setback(f, SETBACK_SPACE, f->dirty_ns - MEETING_NS) &&
+           (f->call->checks_room ||
+            has_setback(f, SETBACK_SPACE, f->dirty_ns - MEETING_NS)) &&
            follows(EVENT_DISK_FULL, f->dirty_ns - ROOM_NS) &&
            redundancy_may_lack_nodes(f->dirty_ns);
 }
