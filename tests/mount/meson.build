@@ -30,13 +30,15 @@ mount_tests = {
     'damage_readers': 25, 'interrupted': 25, 'isolated': 40, 'join': 20, 'inotify': 40, 'inotify_programs': 20,
     'many_xattrs': 15, 'large_directory': 10, 'large_file': 10, 'links': 70, 'lock_turns': 20, 'mirror': 35, 'mirror_faults': 15,
     'monitoring': 10, 'moved_files': 70, 'node_memory': 20, 'outage': 55, 'packed': 35, 'policy': 20,
-    'recovered_clones': 25, 'rollback_full': 180, 'shrink': 20, 'volume_churn': 15, 'slow_disk': 25, 'replace_disks': 15,
+    'recovered_clones': 25, 'shrink': 20, 'volume_churn': 15, 'slow_disk': 25, 'replace_disks': 15,
     'redundancy': 30, 'rename_claims': 20, 'send': 25, 'send_random': 30, 'settings': 25, 'shards': 30,
     'shares': 20, 'snapshot_database': 20, 'snapshot_restore': 20, 'stored_backup': 25, 'trash_full': 20,
-    'trouble': 20, 'undo_model': 90, 'damaged_backup': 30, 'snapshot_storage': 40, 'handover_outage': 30,
+    'trouble': 20, 'damaged_backup': 30, 'snapshot_storage': 40, 'handover_outage': 30,
     'open_files': 30, 'units': 30,
     'backup_jobs': 15, 'respawn': 60, 'respawn_damage': 30, 'respawn_alone': 30, 'way_back': 25, 'older_logs': 25, 'nines': 25,
   },
+  # CI has no time for these.
+  'long': {'rollback_full': 180, 'undo_model': 90},
 }
 # `scripts/test` leaves these to `extended`, unless it is given the suite `mount`.
 slow_mount_tests = ['quotas', 'server', 'server_pair', 'snapshot_commands', 'tiers', 'trash', 'volume_convert']
