@@ -145,7 +145,8 @@ struct repair_status {
     int n_absent;
     bool has_full_nodes; /* some nodes have no space for blocks */
     int n_nodes_needed;  /* additional nodes needed to hold a full stripe */
-    int margin; /* fewest further block losses that a stripe tolerates */
+    int margin;     /* fewest further block losses that a stripe tolerates */
+    int n_doubtful; /* of those: may have happened already */
     /* `margin` when no block is missing. Files may have a policy that tolerates
      * fewer losses than the default one. */
     int margin_max;

@@ -136,7 +136,7 @@ int health_count_losable_blocks(const struct repair_status *repair)
 {
     int n_known = repair->n_unchecked_shards > 0
                       ? 0
-                      : MAX(repair->margin -
+                      : MAX(repair->margin - repair->n_doubtful -
                                 (int)(repair->n_unverified + repair->n_damaged),
                             0);
 

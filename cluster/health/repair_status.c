@@ -113,8 +113,8 @@ static int count_down_draining(const struct cluster_status *status)
     return n;
 }
 
-/* Count the draining nodes that are dead. Their death changes no layout, so no
- * search follows it, and the recorded margins may still count their blocks. */
+/* Count the draining nodes that are dead, and whose blocks the leader's margins
+ * may still include. Their death changes no layout. */
 static int count_dead_draining(const struct cluster_status *status,
                                const Gabion__ShardStatsReply *reply)
 {
@@ -129,6 +129,18 @@ static int count_dead_draining(const struct cluster_status *status,
                             node->id);
     }
     return n;
+}
+
+/* Whether the leader has located its blocks since the last death or change of
+ * the map. Only queued objects have blocks on a draining node. */
+static bool is_checked(const struct cluster_status *status,
+                       const struct replica_status *leader)
+{
+    return leader != NULL &&
+           leader->layout == cluster_map_layout(status->map) &&
+           !leader->reply->assesses_damage &&
+           (leader->n_repair == 0 ||
+            count_dead_draining(status, leader->reply) == 0);
 }
 
 /* The margin of a shard's queued objects while up to `n_down` nodes of a stripe
@@ -154,18 +166,24 @@ static int find_margin(const struct cluster_status *status,
     return MAX(margin, least);
 }
 
-/* As find_margin(), with `n_doubtful` further absent nodes that the leader may
- * or may not have accounted for. They lower what status promises, but do not
- * make it report unavailable data. */
-static int find_safe_margin(const struct cluster_status *status,
-                            const struct replica_status *leader,
-                            int n_down,
-                            int n_doubtful)
+/* The margin of the objects that the leader has located, if all their absent
+ * holders belong to one stripe. That can be so while blocks are misplaced,
+ * although no partition has these nodes in common. */
+static int find_least_margin(const struct cluster_status *status,
+                             const Gabion__ShardStatsReply *reply)
 {
-    int most = find_margin(status, leader, n_down);
-    int least = find_margin(status, leader, n_down + n_doubtful);
+    int least = INT_MAX;
 
-    return MAX(least, MIN(most, 0));
+    for (size_t i = 0; i < reply->n_margin_group; i++) {
+        const Gabion__MarginGroup *group = reply->margin_group[i];
+
+        if (group->n_holder > 0) {
+            least =
+                MIN(least, group->margin - count_absent(status, group->holder,
+                                                        group->n_holder));
+        }
+    }
+    return least;
 }
 
 /* Keep the weakest of the shards' outdated policies. */
@@ -202,9 +220,9 @@ enum repair_obstacle status_find_obstacle(const struct repair_status *repair)
 
 struct repair_status status_repair(const struct cluster_status *status)
 {
-    uint64_t layout = cluster_map_layout(status->map);
     const struct policy_list used = status_list_policies(status);
     int n_down = count_down_assigned(status) + count_down_draining(status);
+    int least = INT_MAX;
     struct repair_status repair = {
         .margin = INT_MAX,
         .margin_max = INT_MAX,
@@ -218,15 +236,11 @@ struct repair_status status_repair(const struct cluster_status *status)
         const struct shard_status *shard = &status->shards[i];
         const struct replica_status *leader = shard->leader;
 
-        if (leader == NULL || leader->layout != layout ||
-            leader->reply->assesses_damage) {
-            repair.n_unchecked_shards++;
-        }
+        repair.n_unchecked_shards += !is_checked(status, leader);
         if (leader != NULL && leader->n_repair > 0) {
-            int n_doubtful = count_dead_draining(status, leader->reply);
-            int margin = find_safe_margin(status, leader, n_down, n_doubtful);
-
-            repair.margin = MIN(repair.margin, margin);
+            repair.margin =
+                MIN(repair.margin, find_margin(status, leader, n_down));
+            least = MIN(least, find_least_margin(status, leader->reply));
             repair.n_objects += leader->n_repair;
             repair.n_endangered += leader->n_endangered;
             repair.n_lost += leader->n_lost;
@@ -247,6 +261,7 @@ struct repair_status status_repair(const struct cluster_status *status)
         repair.n_damaged +=
             status->nodes[i].has_damage && !status->nodes[i].is_unverified;
     }
+    repair.n_doubtful = repair.margin - MIN(least, repair.margin);
     if (status_find_obstacle(&repair) != OBSTACLE_NONE) {
         repair.left_s = 0;
     }

@@ -92,7 +92,13 @@ int cluster_classes_decode(const Gabion__ClusterMap *message,
         }
         placement_set_class(map->placement, table->disk_class, placement);
         map->classes[table->disk_class] =
-            (struct cluster_class){ table->homes, table->spill };
+            (struct cluster_class){ .n_assigned = table->homes,
+                                    .spill = table->spill };
+        for (size_t j = 0; j < table->n_coding; j++) {
+            map->classes[table->disk_class]
+                .codings[policy_k(table->coding[j])] |=
+                (uint16_t)(1u << policy_m(table->coding[j]));
+        }
     }
     return 0;
 }
@@ -108,6 +114,25 @@ uint32_t *cluster_classes_copy_table(const struct placement *placement,
     return table != NULL
                ? memcpy(table, placement_table(placement), n * sizeof *table)
                : NULL;
+}
+
+static int encode_codings(const struct cluster_class *class,
+                          Gabion__ClassTable *table)
+{
+    table->coding =
+        calloc((size_t)EC_K_MAX * (EC_M_MAX + 1), sizeof *table->coding);
+    if (table->coding == NULL) {
+        return -ENOMEM;
+    }
+    for (uint32_t k = 1; k <= EC_K_MAX; k++) {
+        for (uint32_t m = 0; m <= EC_M_MAX; m++) {
+            if ((class->codings[k] & 1u << m) != 0) {
+                table->coding[table->n_coding++] =
+                    policy_with_class(policy_pack(k, m), table->disk_class);
+            }
+        }
+    }
+    return 0;
 }
 
 static int encode_table(const struct cluster_map *map,
@@ -128,7 +153,9 @@ static int encode_table(const struct cluster_map *map,
     table->placement_width = placement_width(placement);
     table->placement =
         cluster_classes_copy_table(placement, &table->n_placement);
-    return table->placement != NULL ? 0 : -ENOMEM;
+    return table->placement != NULL
+               ? encode_codings(&map->classes[disk_class], table)
+               : -ENOMEM;
 }
 
 int cluster_classes_encode(const struct cluster_map *map,

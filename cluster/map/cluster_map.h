@@ -47,6 +47,7 @@ struct cluster_node {
 struct cluster_class {
     uint32_t n_assigned; /* 0: no policy names the class */
     Gabion__Spill spill;
+    uint16_t codings[EC_K_MAX + 1]; /* by k: a bit for each m */
 };
 
 #define CLUSTER_HOT_TIERS_MAX ((size_t)DISK_CLASSES * EC_K_MAX * (EC_M_MAX + 1))

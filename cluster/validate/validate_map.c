@@ -361,6 +361,13 @@ static int validate_classes(const Gabion__ClusterMap *map,
                 table->homes > 0 && table->homes <= table->placement_width,
             msg, "the table of class %" PRIu32 " is invalid",
             table->disk_class);
+        for (size_t j = 0; j < table->n_coding && rc == 0; j++) {
+            rc = REQUIRE(
+                table->coding[j] != 0 && policy_is_valid(table->coding[j]) &&
+                    policy_class(table->coding[j]) == table->disk_class,
+                msg, "a coding of class %" PRIu32 " is invalid",
+                table->disk_class);
+        }
         if (rc == 0) {
             rc = validate_table(table->placement, table->n_placement,
                                 table->placement_width, ids, msg);

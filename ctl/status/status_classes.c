@@ -107,6 +107,23 @@ static uint32_t count_missing(const struct cluster_map *map,
     return n;
 }
 
+/* Whether the class assigns blocks to a usable node of another class. */
+static bool borrows(const struct cluster_map *map, uint32_t disk_class)
+{
+    const struct placement *placement =
+        placement_of_class(map->placement, disk_class);
+    const uint32_t *list = placement_table(placement);
+    uint32_t n_assigned = map->classes[disk_class].n_assigned;
+
+    /* The failure domains force that on every list, so the first one tells. */
+    for (uint32_t i = 0; i < n_assigned; i++) {
+        if (cluster_map_node(map, list[i])->disk_class != disk_class) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void status_classes_warn(const struct cluster_status *status,
                          status_warning_cb *report,
                          void *context)
@@ -124,6 +141,14 @@ void status_classes_warn(const struct cluster_status *status,
                        "slower disks: replace or add such disks",
                        disk_class_name(i), n_missing,
                        n_missing == 1 ? "" : "s");
+            report(warning.text, context);
+        } else if (borrows(status->map, i)) {
+            errmsg_set(&warning,
+                       "the class %s has too few failure domains for its "
+                       "policies, so some "
+                       "blocks are on slower disks: add such disks to another "
+                       "host or zone",
+                       disk_class_name(i));
             report(warning.text, context);
         }
         if (spill != GABION__SPILL__SPILL_NONE) {

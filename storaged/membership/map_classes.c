@@ -9,6 +9,8 @@
 
 #include "cluster/map/cluster_classes.h"
 #include "cluster/map/failure_domain.h"
+#include "cluster/map/id_list.h"
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
@@ -31,6 +33,95 @@ uint32_t map_classes_count(const Gabion__ClusterMap *map, uint32_t disk_class)
     return n;
 }
 
+/* ---------------------------------------------------------- failure domains */
+
+/* Whether a table of the class may list the node. */
+static bool may_hold(const Gabion__Node *node, uint32_t disk_class)
+{
+    return node->incarnation != 0 && node->disk_class != DISK_CLASS_ANY &&
+           node->disk_class <= disk_class;
+}
+
+static bool may_lend(const Gabion__Node *node, uint32_t disk_class)
+{
+    return is_member(node, disk_class) ||
+           (may_hold(node, disk_class) && map_place_is_usable(node));
+}
+
+static bool is_usable(const Gabion__Node *node, uint32_t disk_class)
+{
+    (void)disk_class;
+    return map_place_is_usable(node);
+}
+
+typedef bool node_filter(const Gabion__Node *node, uint32_t disk_class);
+
+DEFINE_ORDER(by_domain, uint32_t, domain, *domain);
+
+/* Whether the chosen nodes can hold a stripe of `tier` so that it survives the
+ * loss of a host, or of a zone. */
+static bool can_spread(const Gabion__ClusterMap *map,
+                       uint32_t tier,
+                       node_filter *is_chosen,
+                       bool by_host)
+{
+    struct placement_node nodes[PLACEMENT_NODES_MAX];
+    uint32_t domains[PLACEMENT_NODES_MAX];
+    uint32_t n_each = policy_m(tier);
+    uint32_t room = 0;
+    size_t n = 0;
+
+    failure_domain_list(map, nodes);
+    for (size_t i = 0; i < map->n_node; i++) {
+        if (is_chosen(map->node[i], policy_class(tier))) {
+            domains[n++] = by_host ? nodes[i].host : nodes[i].zone;
+        }
+    }
+    SORT(domains, n, by_domain);
+    for (size_t i = 0; i < n && n_each > 0; i++) {
+        room +=
+            domains[i] == 0 || i < n_each || domains[i - n_each] != domains[i];
+    }
+    return room >= policy_k(tier) + policy_m(tier);
+}
+
+/* Whether `tier` survives a host or a zone only with slower nodes. */
+static bool needs_slower(const Gabion__ClusterMap *map,
+                         const Gabion__ClassTable *table,
+                         uint32_t tier)
+{
+    bool needs = false;
+
+    for (int by_host = 0; by_host <= 1; by_host++) {
+        needs = needs || (policy_class(tier) == table->disk_class &&
+                          policy_k(tier) + policy_m(tier) <= table->homes &&
+                          !can_spread(map, tier, is_member, by_host) &&
+                          can_spread(map, tier, may_lend, by_host));
+    }
+    return needs;
+}
+
+/* A failure domain outranks a class. A table from below FEATURE_LEVEL_NARROW
+ * lists no codings, so the tiers count too, and plain copies on all homes,
+ * which need the fewest domains. */
+static bool lacks_domains(const Gabion__ClusterMap *map,
+                          const Gabion__ClassTable *table)
+{
+    uint32_t n_copies = MIN(table->homes, EC_M_MAX + 1);
+    bool lacks = needs_slower(
+        map, table,
+        policy_with_class(policy_pack(1, n_copies - 1), table->disk_class));
+
+    for (size_t i = 0; i < table->n_coding && !lacks; i++) {
+        lacks = needs_slower(map, table, table->coding[i]);
+    }
+    for (size_t i = 0; i < map->n_hot_tier && !lacks; i++) {
+        lacks = needs_slower(map, table, policy_hot(map->hot_tier[i])) ||
+                needs_slower(map, table, policy_cold(map->hot_tier[i]));
+    }
+    return lacks;
+}
+
 /* ---------------------------------------------------------------- placement */
 
 static void mark_homes(const Gabion__ClassTable *table, bool *is_home)
@@ -42,16 +133,15 @@ static void mark_homes(const Gabion__ClassTable *table, bool *is_home)
 }
 
 /* List the nodes of a table, and return their number. Slower nodes are its
- * spares. If the class has too few members, slower nodes also get the blocks
- * that are left over. If that is not enough either, former members keep theirs.
- */
+ * spares. If the class has too few members or failure domains, slower nodes
+ * also get blocks. If that is not enough either, former members keep theirs. */
 static size_t list_nodes(const Gabion__ClusterMap *map,
                          const Gabion__ClassTable *table,
                          const bool *is_home,
                          struct placement_node *nodes)
 {
     uint32_t n_usable = map_classes_count(map, table->disk_class);
-    bool borrows = n_usable < table->homes;
+    bool borrows = n_usable < table->homes || lacks_domains(map, table);
     size_t n = 0;
 
     for (uint32_t i = DISK_CLASS_HDD; borrows && i < table->disk_class; i++) {
@@ -60,13 +150,10 @@ static size_t list_nodes(const Gabion__ClusterMap *map,
     failure_domain_list(map, nodes);
     for (size_t i = 0; i < map->n_node; i++) {
         const Gabion__Node *node = map->node[i];
-        bool may_hold = node->incarnation != 0 &&
-                        node->disk_class != DISK_CLASS_ANY &&
-                        node->disk_class <= table->disk_class;
 
         if (is_member(node, table->disk_class)) {
             nodes[i].weight = borrows ? CLUSTER_WEIGHT_MAX : node->weight;
-        } else if (borrows && may_hold && map_place_is_usable(node)) {
+        } else if (borrows && may_lend(node, table->disk_class)) {
             nodes[i].weight = 1;
         } else if (n_usable < table->homes && is_home[node->id]) {
             nodes[i].weight = CLUSTER_WEIGHT_MAX;
@@ -74,7 +161,7 @@ static size_t list_nodes(const Gabion__ClusterMap *map,
         } else {
             nodes[i].weight = 0;
         }
-        if (may_hold || is_home[node->id]) {
+        if (may_hold(node, table->disk_class) || is_home[node->id]) {
             nodes[n++] = nodes[i];
         }
     }
@@ -145,9 +232,17 @@ static bool is_stale(const Gabion__ClusterMap *map,
 {
     struct placement_node nodes[PLACEMENT_NODES_MAX];
     bool is_home[UINT16_MAX + 1] = { false };
+    bool has_borrowed = false;
     size_t n;
 
     mark_homes(table, is_home);
+    for (size_t i = 0; i < map->n_node; i++) {
+        has_borrowed |= is_home[map->node[i]->id] &&
+                        !is_member(map->node[i], table->disk_class);
+    }
+    if (!has_borrowed && lacks_domains(map, table)) {
+        return true;
+    }
     n = list_nodes(map, table, is_home, nodes);
     for (size_t i = 0; i < n; i++) {
         /* A borrowed node need not get a block. */
@@ -180,34 +275,6 @@ bool map_classes_is_home(const Gabion__ClusterMap *map, uint32_t node)
 
 /* ---------------------------------------------------------------- admission */
 
-DEFINE_ORDER(by_domain, uint32_t, domain, *domain);
-
-/* How many blocks of a stripe the class can hold, with at most `n_each` on a
- * host or in a zone. */
-static uint32_t count_room(const Gabion__ClusterMap *map,
-                           uint32_t disk_class,
-                           bool by_host,
-                           uint32_t n_each)
-{
-    struct placement_node nodes[PLACEMENT_NODES_MAX];
-    uint32_t domains[PLACEMENT_NODES_MAX];
-    uint32_t room = 0;
-    size_t n = 0;
-
-    failure_domain_list(map, nodes);
-    for (size_t i = 0; i < map->n_node; i++) {
-        if (is_member(map->node[i], disk_class)) {
-            domains[n++] = by_host ? nodes[i].host : nodes[i].zone;
-        }
-    }
-    SORT(domains, n, by_domain);
-    for (size_t i = 0; i < n && n_each > 0; i++) {
-        room +=
-            domains[i] == 0 || i < n_each || domains[i - n_each] != domains[i];
-    }
-    return room;
-}
-
 /* Naming a class must not cost a tolerance that the coding has on all nodes. */
 static int check_domains(const Gabion__ClusterMap *map,
                          uint32_t tier,
@@ -219,8 +286,8 @@ static int check_domains(const Gabion__ClusterMap *map,
     uint32_t n_blocks = policy_k(tier) + m;
     char text[POLICY_TEXT_SIZE];
 
-    if (count_room(map, policy_class(tier), by_host, m) >= n_blocks ||
-        count_room(map, DISK_CLASS_ANY, by_host, m) < n_blocks) {
+    if (can_spread(map, tier, is_member, by_host) ||
+        !can_spread(map, tier, is_usable, by_host)) {
         return 0;
     }
     policy_print_full(policy_shape(tier), text);
@@ -276,6 +343,35 @@ static Gabion__ClassTable *add_table(Gabion__ClusterMap *map,
     return table;
 }
 
+/* The order in which cluster_classes_encode() lists them. */
+DEFINE_ORDER(by_coding,
+             uint32_t,
+             coding,
+             policy_k(*coding) << 8 | policy_m(*coding));
+
+/* Errors: -EALREADY it is listed, or cannot be at this level; -ENOMEM */
+static int add_coding(const Gabion__ClusterMap *map,
+                      Gabion__ClassTable *table,
+                      uint32_t tier)
+{
+    uint32_t coding = policy_shape(tier);
+    uint32_t *codings;
+
+    assert(policy_class(coding) == table->disk_class);
+    if (map->feature_level < FEATURE_LEVEL_NARROW ||
+        id_list_has32(table->coding, table->n_coding, coding)) {
+        return -EALREADY;
+    }
+    codings = reallocarray(table->coding, table->n_coding + 1, sizeof *codings);
+    if (codings == NULL) {
+        return -ENOMEM;
+    }
+    codings[table->n_coding++] = coding;
+    table->coding = codings;
+    SORT(codings, table->n_coding, by_coding);
+    return 0;
+}
+
 int map_classes_admit(Gabion__ClusterMap *map,
                       uint32_t tier,
                       struct errmsg *msg)
@@ -291,10 +387,10 @@ int map_classes_admit(Gabion__ClusterMap *map,
     }
     rc = map_classes_check(map, tier, msg);
     if (rc != 0 || has_homes) {
-        return rc != 0 ? rc : -EALREADY;
+        return rc != 0 ? rc : add_coding(map, table, tier);
     }
     table = table != NULL ? table : add_table(map, policy_class(tier));
-    if (table == NULL) {
+    if (table == NULL || add_coding(map, table, tier) == -ENOMEM) {
         return -ENOMEM;
     }
     table->homes = n_blocks;
@@ -324,6 +420,20 @@ static bool is_too_wide(uint32_t tier, uint32_t disk_class, uint32_t n_homes)
            policy_k(tier) + policy_m(tier) > n_homes;
 }
 
+static void narrow_table(Gabion__ClassTable *table, uint32_t n_homes)
+{
+    size_t n = 0;
+
+    assert(n_homes < table->homes);
+    table->homes = n_homes;
+    for (size_t i = 0; i < table->n_coding; i++) {
+        if (!is_too_wide(table->coding[i], table->disk_class, n_homes)) {
+            table->coding[n++] = table->coding[i];
+        }
+    }
+    table->n_coding = n;
+}
+
 void map_classes_narrow(Gabion__ClusterMap *map,
                         uint32_t disk_class,
                         uint32_t n_homes)
@@ -344,8 +454,7 @@ void map_classes_narrow(Gabion__ClusterMap *map,
         Gabion__ClassTable *table = map->class_table[i];
 
         if (table->disk_class == disk_class) {
-            assert(n_homes < table->homes);
-            table->homes = n_homes;
+            narrow_table(table, n_homes);
         }
         if (table->homes > 0) {
             map->class_table[n++] = table;

@@ -22,7 +22,7 @@ struct survey {
     uint32_t holders[PLACEMENT_NODES_MAX];
 };
 
-/* Dead nodes that were being drained. Status subtracts any further ones. */
+/* Dead nodes that were being drained. With more, status stays unknown. */
 #define DISCOUNTED_MAX 64u
 
 struct discounted {
@@ -95,6 +95,23 @@ static void add_located(struct survey *survey, const struct heal_object *object)
     for (uint32_t i = 0; partial != NULL && i < partial->n_holders; i++) {
         add_holder(survey, partial->holders[i]);
     }
+}
+
+bool heal_margins_include_dead(struct heal_margins *margins,
+                               const struct cluster_map *map)
+{
+    LOCK_GUARD(&margins->lock);
+    for (size_t i = 0;
+         i < map->n_nodes && margins->discounted.n < DISCOUNTED_MAX; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+
+        if (node->is_dead && node->is_draining &&
+            !id_list_has32(margins->discounted.nodes, margins->discounted.n,
+                           node->id)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void heal_margins_set_map(struct heal_margins *margins,

@@ -30,6 +30,11 @@ void heal_margins_free(struct heal_margins *margins); /* NULL is allowed */
 void heal_margins_set_map(struct heal_margins *margins,
                           const struct cluster_map *map);
 
+/* Whether the margins may still include the blocks of a node that has died
+ * while it was being drained. Such a death changes no layout. */
+bool heal_margins_include_dead(struct heal_margins *margins,
+                               const struct cluster_map *map);
+
 /* Discard the survey, because the layout or the leader has changed. */
 void heal_margins_reset(struct heal_margins *margins);
 

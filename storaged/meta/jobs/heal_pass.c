@@ -178,8 +178,8 @@ static int run_pass(struct healer *healer, struct pass *pass)
     return rc;
 }
 
-/* Make the map's layout the shard's target, and mark the objects that must
- * move. */
+/* Make the map's layout the shard's target, mark the objects that must move,
+ * and record their margins. */
 static int switch_layout(struct healer *healer)
 {
     struct pass pass = { .since_ms = HEAL_VERIFY_ALL };
@@ -231,7 +231,8 @@ int heal_pass_run_due(struct healer *healer)
     int rc = SHARD_QUERY(healer->job.shard, meta_read_target_layout, &layout,
                          &number);
 
-    if (rc == 0 && (layout != healer->layout || number != 0)) {
+    if (rc == 0 && (layout != healer->layout || number != 0 ||
+                    heal_margins_include_dead(healer->margins, healer->map))) {
         rc = switch_layout(healer);
     } else if (rc == 0 && clock_mono_ms() >= healer->next_pass_ms) {
         rc = run_pass(healer, &pass);

@@ -29,8 +29,8 @@
  *   the stripes that have k blocks are restored even if others are lost.
  * - A home is slow. It gets small requests, and only while no other node makes
  *   progress (restore_on_slow()).
- * - New damage is reported. restore_wanted() waits for its calls, and returns
- *   -EINTR so that the healer can assess the damage first.
+ * - New damage is reported, or the map changes. restore_wanted() waits for its
+ *   calls, and returns -EINTR so that the healer can assess that first.
  * - A block cannot be restored, or the leader changes. The object stays marked,
  *   and a later round starts again from step 1. Objects are immutable, so it
  *   does no harm to restore a block twice. */

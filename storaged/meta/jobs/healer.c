@@ -53,10 +53,25 @@ uint64_t healer_n_passes(struct healer *healer)
 
 /* ---------------------------------------------------------------- the map */
 
+static bool has_new_death(const struct cluster_map *old,
+                          const struct cluster_map *new)
+{
+    for (size_t i = 0; i < new->n_nodes; i++) {
+        const struct cluster_node *node =
+            cluster_map_node(old, new->nodes[i].id);
+
+        if (new->nodes[i].is_dead && node != NULL && !node->is_dead) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool healer_is_outdated(const struct healer *healer)
 {
     struct cluster_map *map = shard_job_map(&healer->job);
-    bool is = cluster_map_layout(map) != healer->layout;
+    bool is = cluster_map_layout(map) != healer->layout ||
+              (map != healer->map && has_new_death(healer->map, map));
 
     cluster_map_unref(map);
     return is;
@@ -205,7 +220,8 @@ static void log_begin(struct healer *healer)
 }
 
 /* Repair the marked objects that are in the batch.
- * Errors: also -EINTR new reports come first, and the batch must be repeated */
+ * Errors: also -EINTR new reports or a new map come first, and the batch must
+ * be repeated */
 static int heal_batch(struct healer *healer, struct heal_settlements *settled)
 {
     bool has_yielded;
@@ -233,11 +249,12 @@ static int heal_batch(struct healer *healer, struct heal_settlements *settled)
 
 /* ------------------------------------------------------------------ reports */
 
-static bool has_reports(void *context)
+/* Status promises nothing until new damage or a new map has been assessed. */
+static bool should_yield(void *context)
 {
     struct healer *healer = context;
 
-    return heal_inbox_has_reports(&healer->inbox);
+    return heal_inbox_has_reports(&healer->inbox) || healer_is_outdated(healer);
 }
 
 bool healer_is_assessing(struct healer *healer)
@@ -249,7 +266,7 @@ int healer_heal_reported(struct healer *healer)
 {
     int rc;
 
-    if (has_reports(healer)) {
+    if (heal_inbox_has_reports(&healer->inbox)) {
         healer->next_round_ms = healer->back_off_ms = 0;
     }
     rc = heal_inbox_assess(&healer->inbox, healer->job.shard, &healer->work,
@@ -492,7 +509,7 @@ static int init_job(void *state)
     healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
     healer->work.nodes = healer->nodes;
     healer->work.is_stopping = shard_job_should_abort;
-    healer->work.should_yield = has_reports;
+    healer->work.should_yield = should_yield;
     healer->work.restored = note_restored;
     healer->work.context = healer;
     if (rc == 0) {

@@ -43,7 +43,7 @@ struct healer {
     uint64_t n_passes;      /* completed */
 };
 
-/* Whether the newest map has a different layout. */
+/* Whether the newest map has a different layout, or a further dead node. */
 bool healer_is_outdated(const struct healer *healer);
 
 /* Have the objects since `since_ms` scanned in `delay_ms` at the latest. */

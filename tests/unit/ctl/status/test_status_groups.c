@@ -101,6 +101,69 @@ START_TEST(losses_count_by_the_table_of_the_class)
 }
 END_TEST
 
+START_TEST(blocks_on_a_slower_class_are_reported)
+{
+    open_mixed(2);
+    CHECK_LACKS(scene_print(SCENE_TEXT), "slower disks");
+    scene.map->nodes[0].disk_class = DISK_CLASS_HDD;
+    CHECK_HAS(scene_print(SCENE_TEXT),
+              "the class ssd has too few failure domains");
+}
+END_TEST
+
+static struct replica_status *queue_objects(void)
+{
+    struct replica_status *leader = &scene.shards[0].replicas[0];
+
+    ck_assert(leader->leads);
+    leader->n_repair = leader->reply->n_repair = 10;
+    leader->margin = 2;
+    return leader;
+}
+
+START_TEST(the_margin_is_unknown_after_a_death_during_a_drain)
+{
+    static uint32_t discounted[] = { 1 };
+    struct replica_status *leader;
+
+    scene_open(40, 40, 0);
+    leader = queue_objects();
+    scene.map->nodes[0].is_draining = scene.map->nodes[0].is_dead = true;
+    scene_take_down(0);
+    scene_assess();
+    ck_assert_int_eq(scene.n_losable, 0);
+    ck_assert_uint_eq(scene.repair.n_unchecked_shards, 1);
+    leader->reply->discounted_node = discounted;
+    leader->reply->n_discounted_node = 1;
+    scene_assess();
+    ck_assert_uint_eq(scene.repair.n_unchecked_shards, 0);
+}
+END_TEST
+
+/* No list has both nodes, but misplaced blocks of one stripe may be on them. */
+START_TEST(every_absent_holder_of_misplaced_blocks_counts)
+{
+    static uint32_t holders[] = { 1, 2, 3, 4, 5, 21 };
+    static Gabion__MarginGroup group = GABION__MARGIN_GROUP__INIT;
+    static Gabion__MarginGroup *groups[] = { &group };
+    struct replica_status *leader;
+
+    scene_open(40, 40, 0);
+    leader = queue_objects();
+    group.margin = 2;
+    group.holder = holders;
+    group.n_holder = 6;
+    leader->reply->margin_group = groups;
+    leader->reply->n_margin_group = 1;
+    scene_take_down(0);
+    scene_assess();
+    ck_assert_int_eq(scene.n_losable, 1);
+    scene_take_down(20);
+    scene_assess();
+    ck_assert_int_eq(scene.n_losable, 0);
+}
+END_TEST
+
 START_TEST(spilling_and_a_full_class_are_reported)
 {
     open_mixed(3);
@@ -157,6 +220,9 @@ int main(void)
     tcase_add_loop_test(
         tcase, writes_are_narrow_unless_the_level_or_the_setting_forbids_it, 0,
         3);
+    tcase_add_test(tcase, blocks_on_a_slower_class_are_reported);
+    tcase_add_test(tcase, the_margin_is_unknown_after_a_death_during_a_drain);
+    tcase_add_test(tcase, every_absent_holder_of_misplaced_blocks_counts);
     tcase_add_test(tcase, spilling_and_a_full_class_are_reported);
     tcase_add_test(tcase,
                    a_class_can_take_writes_while_the_default_policy_cannot);

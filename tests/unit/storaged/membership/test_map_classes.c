@@ -162,6 +162,55 @@ START_TEST(only_slower_disks_stand_in_for_a_dead_one)
 }
 END_TEST
 
+/* The most assigned SSD blocks that one host has of a stripe. */
+static unsigned count_most_on_host(void)
+{
+    const Gabion__ClassTable *table = cluster_classes_find(map, DISK_CLASS_SSD);
+    unsigned most = 0;
+
+    for (size_t i = 0; i < table->n_placement; i += table->placement_width) {
+        unsigned on_host[4] = { 0 };
+
+        for (size_t j = 0; j < table->homes; j++) {
+            unsigned n = ++on_host[(table->placement[i + j] - 1) / 3];
+
+            most = MAX(most, n);
+        }
+    }
+    return most;
+}
+
+/* The first host has three SSDs, and the next two have one each. */
+START_TEST(a_failure_domain_outranks_a_class)
+{
+    bool is_coded = _i == 1;
+    struct cluster_map *decoded;
+
+    make_map(9);
+    map->feature_level += is_coded;
+    map->node[1]->disk_class = map->node[2]->disk_class = DISK_CLASS_SSD;
+    ck_assert_int_eq(admit(is_coded ? "ec:2+1,ssd" : "copies:3,ssd"), 0);
+    ck_assert_int_eq(cluster_map_decode(map, &decoded, &msg), 0);
+    teardown();
+    map = cluster_map_encode(decoded);
+    cluster_map_unref(decoded);
+
+    ck_assert_int_eq(map_edit_declare_dead(map, 4), 0);
+    rearrange();
+    ck_assert_uint_eq(count_most_on_host(), is_coded ? 1 : 2);
+    ck_assert_int_eq(map_edit_declare_dead(map, 7), 0);
+    rearrange();
+    ck_assert_uint_eq(count_most_on_host(), 1);
+
+    ck_assert_int_eq(map_edit_announce(map, 4, 4, "host1:4"), 0);
+    ck_assert_int_eq(map_edit_announce(map, 7, 7, "host2:7"), 0);
+    rearrange();
+    ck_assert_uint_eq(count_homes(DISK_CLASS_SSD, 4) +
+                          count_homes(DISK_CLASS_SSD, 7),
+                      2 * ALL);
+}
+END_TEST
+
 START_TEST(the_table_of_a_class_leaves_with_its_nodes)
 {
     Gabion__ChangeNodeRequest request;
@@ -295,6 +344,7 @@ int main(void)
     tcase_add_test(tcase, naming_classes_moves_metadata_but_no_other_data);
     tcase_add_test(tcase, a_class_needs_its_nodes_and_failure_domains);
     tcase_add_test(tcase, only_slower_disks_stand_in_for_a_dead_one);
+    tcase_add_loop_test(tcase, a_failure_domain_outranks_a_class, 0, 2);
     tcase_add_test(tcase, the_table_of_a_class_leaves_with_its_nodes);
     tcase_add_test(tcase, a_full_map_of_4096_nodes_fits_wherever_it_is_carried);
     suite_add_tcase(suite, tcase);
