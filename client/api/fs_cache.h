@@ -198,7 +198,8 @@ struct fs_io {
 
 /* pread(2). The result is in `view`, which must be empty. It may refer
  * to `buffer`, which has room for the whole read, and to the client's cache.
- * After success the caller passes the data on and calls read_view_close(). */
+ * After success the caller passes the data on and calls read_view_close().
+ * Errors: also -EAGAIN for a readahead whose pages must be read one by one */
 MUST_CHECK int fs_cache_read(struct fs_file *file,
                              const struct fs_io *io,
                              void *buffer,

@@ -14,6 +14,8 @@ struct read_view {
     size_t length;                                   /* of all iov */
     struct read_chunk *chunks[READ_VIEW_CHUNKS_MAX]; /* pinned */
     size_t n_chunks;
+    void (*on_close)(void *context); /* may be NULL */
+    void *context;
 };
 
 /* Unpin the chunks. The view is empty afterwards. */

@@ -405,6 +405,10 @@ void read_view_close(struct read_view *view)
     for (size_t i = 0; i < view->n_chunks; i++) {
         read_cache_unpin(view->chunks[i]);
     }
+    if (view->on_close != NULL) {
+        view->on_close(view->context);
+        view->on_close = NULL;
+    }
     view->n_iov = view->length = view->n_chunks = 0;
 }
 

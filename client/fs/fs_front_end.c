@@ -1,10 +1,12 @@
 /* Calls back into the front end: to its cache, and about its callers. */
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/inode/inode_size.h"
 
 void fs_cache_invalidate_attr(const struct client *client, uint64_t ino)
 {
     if (client->cache.invalidate_attr != NULL) {
+        inode_size_note_crossing(client->inodes, ino);
         (void)client->cache.invalidate_attr(client->cache.context, ino);
     }
 }

@@ -3,6 +3,7 @@
 #include <linux/falloc.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/feature.h"
 
 #include "client/fs/fs_impl.h"
@@ -12,6 +13,32 @@
 
 /* -------------------------------------------------------------------- read */
 
+/* read_view.on_close */
+static void end_turn(void *inode)
+{
+    inode_size_end_turn(inode);
+}
+
+/* Errors: -EAGAIN, after which `view` is closed */
+static int end_early(struct inode *inode,
+                     struct short_read *read,
+                     struct read_view *view)
+{
+    int rc;
+
+    read->end = read->offset + view->length;
+    read->is_at_end =
+        view->length > 0 || fs_attr_last(inode).size >= read->offset;
+    rc = inode_size_end_read(inode, read);
+    if (rc < 0) {
+        read_view_close(view);
+    } else if (rc > 0) {
+        view->on_close = end_turn;
+        view->context = inode;
+    }
+    return rc < 0 ? rc : 0;
+}
+
 /* Every read revalidates the file, because direct reads and page faults do not
  * request the attributes first. Under a lease that needs no RPC. */
 static int read_current(const struct fs_file *handle,
@@ -19,7 +46,8 @@ static int read_current(const struct fs_file *handle,
                         void *buffer,
                         struct read_view *view)
 {
-    uint32_t stamp = 0;
+    struct short_read read = { io->offset, io->size,
+                               .came_ms = clock_mono_ms() };
     Gabion__Attr attr;
     int rc =
         fs_stale_if_missing(fs_attr_get(handle->client, handle->inode, &attr));
@@ -30,11 +58,11 @@ static int read_current(const struct fs_file *handle,
     if (io->is_cached) {
         inode_pages_begin_read(handle->inode);
         inode_pages_fill(handle->inode, attr.data_version);
-        stamp = inode_size_stamp(handle->inode);
+        read.stamp = inode_size_stamp(handle->inode);
     }
     rc = file_read_view(handle->file, io->offset, io->size, buffer, view);
     if (io->is_cached && rc == 0 && view->length < io->size) {
-        inode_size_end_read(handle->inode, io->offset + view->length, stamp);
+        rc = end_early(handle->inode, &read, view);
     }
     if (io->is_cached) {
         inode_pages_end_read(handle->inode);
@@ -55,7 +83,7 @@ int fs_cache_read(struct fs_file *file,
     if (rc == 0 && !io->no_atime) {
         (void)atime_writer_record(file->client->atimes, file->inode);
     }
-    return fs_log_failure(file, "read", rc);
+    return rc == -EAGAIN ? rc : fs_log_failure(file, "read", rc);
 }
 
 /* ------------------------------------------------------------------- write */

@@ -366,8 +366,11 @@ int fs_outage_statfs_root(struct client *client, struct statvfs *ret_stat)
     if (rc == 0) {
         record_root(client, ret_stat);
     }
-    return rc != 0 && is_cut_off(client) ? get_last_space(client, ret_stat)
-                                         : rc;
+    /* A successor's first query fails before it counts as cut off. */
+    return rc == -ETIMEDOUT || rc == -EHOSTUNREACH ||
+                   (rc != 0 && is_cut_off(client))
+               ? get_last_space(client, ret_stat)
+               : rc;
 }
 
 /* -------------------------------------------------------- other directories */

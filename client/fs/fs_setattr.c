@@ -316,6 +316,9 @@ int fs_setattr(const struct fs_caller *caller,
     if (rc == 0) {
         fs_fill_attr(client, inode, &attr, ATTR_INCIDENTAL, ret_attr);
     }
+    if (rc == 0 && (set->valid & FS_SET_SIZE) != 0) {
+        inode_size_truncated(inode);
+    }
     inode_put(inode);
     return fs_stale_unless_directory(client, ino, rc);
 }

@@ -50,12 +50,17 @@ struct inode_pages {
     uint64_t cached_end REBUILT;    /* no page is cached from this offset on */
     uint64_t kernel_size RECOVERED; /* see inode_size.c; UINT64_MAX: unknown */
     uint64_t sure_size REBUILT;     /* likewise */
+    uint64_t longest_size HINT;     /* likewise */
+    uint64_t lowest_end TRANSIENT;  /* of the short READs that take turns */
     uint64_t raised_size TRANSIENT; /* if is_raising: it will be sure */
     uint64_t scanned_version HINT;  /* the last whose size the scanner took */
     uint64_t append_end RECOVERED;  /* see inode_size_appended() */
     int64_t retry_ms HINT;         /* no revalidation before; clock_mono_ms() */
     int64_t polled_ms HINT;        /* the last revalidation by the scanner */
     int64_t written_ms HINT;       /* see inode_pages_note_write() */
+    int64_t crossed_ms TRANSIENT;  /* see inode_size_note_crossing() */
+    int64_t turn_ms TRANSIENT;     /* when the READ that has its turn came */
+    uint32_t n_turns TRANSIENT;    /* that have ended */
     uint32_t n_awaited TRANSIENT;  /* jobs for which requests wait briefly */
     uint32_t n_raises TRANSIENT;   /* see inode_size_stamp() */
     uint32_t n_read_write REBUILT; /* handles opened with O_RDWR */
@@ -74,6 +79,9 @@ struct inode_pages {
     bool was_read HINT;        /* a READ has filled some of the pages */
     bool is_sizing TRANSIENT;  /* a refresh is dealing with `is_short` */
     bool is_raising TRANSIENT; /* it has told the kernel, or is about to */
+    bool has_candidate TRANSIENT; /* `lowest_end` is valid */
+    bool is_lowering TRANSIENT;   /* that READ has its turn */
+    bool is_last_turn TRANSIENT;  /* it ends where the file does */
     bool is_watched REBUILT;
     bool is_queued TRANSIENT;
     bool is_invalidating TRANSIENT;

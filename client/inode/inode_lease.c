@@ -18,6 +18,7 @@
 #include "common/clock_pause.h"
 
 #include "client/inode/inode_impl.h"
+#include "client/inode/inode_size.h"
 
 /* The kernel's cache timeout for names, and how long it is 0 after a recall. */
 #define NAME_MS      50
@@ -300,6 +301,7 @@ static bool was_exported(struct inode_table *table,
 
 static int invalidate(struct inode_table *table, uint64_t ino)
 {
+    inode_size_note_crossing(table, ino);
     LOCK_GUARD(&table->kernel_lock);
     return table->invalidate != NULL ? table->invalidate(table->kernel, ino)
                                      : 0;

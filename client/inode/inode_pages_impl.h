@@ -1,4 +1,4 @@
-/* Private to inode_pages.c and inode_refresh.c. */
+/* Private to inode_pages.c, inode_refresh.c and inode_size.c. */
 #pragma once
 
 #include <sys/stat.h>
@@ -7,6 +7,9 @@
 
 /* Have the scanner visit the inode for as long as it is in use. */
 void inode_pages_watch_locked(struct inode *inode);
+
+/* End all waits in inode_pages_wait_locked(). */
+void inode_pages_wake_locked(struct inode *inode);
 
 static inline bool is_outdated_locked(const struct inode *inode)
 {

@@ -87,6 +87,13 @@ bool inode_pages_wait_locked(struct inode *inode, int64_t until_ms)
                            &inode->table->lock, until_ms);
 }
 
+void inode_pages_wake_locked(struct inode *inode)
+{
+    if (inode->table->pages_worker != NULL) {
+        (void)pthread_cond_broadcast(&inode->table->pages_worker->changed);
+    }
+}
+
 static struct pages_worker *running_locked(const struct inode_table *table)
 {
     struct pages_worker *worker = table->pages_worker;
@@ -339,9 +346,7 @@ static void count_round(const void *argument)
 
     LOCK_GUARD(&inode->table->lock);
     inode->pages.n_awaited--;
-    if (inode->table->pages_worker != NULL) {
-        (void)pthread_cond_broadcast(&inode->table->pages_worker->changed);
-    }
+    inode_pages_wake_locked(inode);
 }
 
 static void await_locked(struct inode *inode, int64_t until_ms)

@@ -5,21 +5,43 @@
  *
  * A `kernel_size` that is too low would be given to the kernel, which would cut
  * off the pages of mappings. It is therefore lowered only by a size that was
- * determined after it was last raised. */
+ * determined after it was last raised.
+ *
+ * After the file has shrunk, the kernel may keep a size of up to
+ * `longest_size`. A short READ lowers that to its own end, unless anything has
+ * *crossed* it: a write, an invalidation, or another short READ. The kernel
+ * fills the rest of the READ's pages with zeros either way. So such READs take
+ * turns:
+ *
+ * 1. The one with the lowest end is answered first, which puts the others
+ *    beyond the kernel's size. It waits for lower ones unless it ends where the
+ *    file does.
+ * 2. A readahead that may have been crossed is refused. The kernel then reads
+ *    each page that a program needs again.
+ * 3. The READ of a single page must not fail. If it may have been crossed, its
+ *    page counts as stale, and a later READ lowers the size. */
 #include "client/inode/inode_size.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 
-#include "client/inode/inode_impl.h"
+#include "client/inode/inode_pages_impl.h"
 
 /* A cut waits this long for a raise that is on its way to the kernel. One that
  * takes longer has set the size, and waits for a page. */
 #define RAISE_MS 100
 
 #define UNKNOWN UINT64_MAX
+
+/* How long a READ is taken to be on its way from the kernel, at most. */
+#define TRANSIT_MS 20
+
+/* The longest wait for the turn of another READ. */
+#define TURN_MS 1000
 
 uint32_t inode_size_stamp(struct inode *inode)
 {
@@ -41,6 +63,9 @@ static void cut_locked(struct inode *inode, uint64_t size)
     struct inode_pages *pages = &inode->pages;
     int64_t until_ms = clock_mono_ms() + RAISE_MS;
 
+    if (pages->kernel_size != UNKNOWN) {
+        pages->longest_size = MAX(pages->longest_size, pages->kernel_size);
+    }
     pages->kernel_size = size;
     pages->sure_size = MIN(pages->sure_size, size);
     if (pages->raised_size > size) {
@@ -91,16 +116,135 @@ uint64_t inode_size_export(struct inode *inode, uint64_t size, uint32_t stamp)
     return size;
 }
 
-void inode_size_end_read(struct inode *inode, uint64_t size, uint32_t stamp)
+/* ------------------------------------------------------------- short READs */
+
+static bool is_crossed_locked(const struct inode_pages *pages, int64_t came_ms)
+{
+    return pages->is_invalidating ||
+           MAX(pages->crossed_ms, pages->written_ms) >= came_ms - TRANSIT_MS;
+}
+
+/* Only a readahead has a page that is wholly beyond its end, and one before. */
+static bool is_readahead(const struct short_read *read)
+{
+    uint64_t page_size = (unsigned)getpagesize();
+
+    return read->size > page_size &&
+           read->offset + read->size > roundup(read->end, page_size);
+}
+
+static void end_turn_locked(struct inode *inode, bool was_answered)
 {
     struct inode_pages *pages = &inode->pages;
 
-    LOCK_GUARD(&inode->table->lock);
-    if (stamp == pages->n_raises && size < pages->kernel_size &&
-        pages->kernel_size != UNKNOWN) {
-        pages->append_end = size;
-        cut_locked(inode, size);
+    assert(pages->has_candidate);
+    pages->has_candidate = pages->is_lowering = false;
+    pages->n_turns += was_answered;
+    inode_pages_wake_locked(inode);
+}
+
+/* Returns whether the READ has its turn, or else may follow one that has had
+ * it. The lock is released meanwhile. */
+static bool await_turn_locked(struct inode *inode,
+                              const struct short_read *read)
+{
+    struct inode_pages *pages = &inode->pages;
+    int64_t now_ms = clock_mono_ms();
+    int64_t first_ms = read->is_at_end ? now_ms : now_ms + TRANSIT_MS;
+    int64_t last_ms = now_ms + TURN_MS;
+    uint32_t n_turns = pages->n_turns;
+
+    for (;;) {
+        if (pages->n_turns != n_turns && pages->lowest_end <= read->end) {
+            return false;
+        }
+        if (!pages->has_candidate ||
+            (!pages->is_lowering && read->end < pages->lowest_end)) {
+            pages->has_candidate = true;
+            pages->lowest_end = read->end;
+            n_turns = pages->n_turns;
+        }
+        bool is_next = !pages->is_lowering && pages->lowest_end == read->end;
+
+        if (is_next && clock_mono_ms() >= first_ms) {
+            return true;
+        }
+        if (!inode_pages_wait_locked(inode, is_next ? first_ms : last_ms) &&
+            !is_next) {
+            return false;
+        }
     }
+}
+
+int inode_size_end_read(struct inode *inode, const struct short_read *read)
+{
+    struct inode_pages *pages = &inode->pages;
+    bool has_turn;
+
+    LOCK_GUARD(&inode->table->lock);
+    if (read->stamp != pages->n_raises || inode->table->pages_worker == NULL) {
+        return 0;
+    }
+    if (read->end < pages->kernel_size && pages->kernel_size != UNKNOWN) {
+        pages->append_end = read->end;
+        cut_locked(inode, read->end);
+    }
+    if (read->end >= pages->longest_size &&
+        !(pages->kernel_size == UNKNOWN &&
+          (is_readahead(read) || !read->is_at_end))) {
+        return 0;
+    }
+    has_turn = await_turn_locked(inode, read);
+    if (is_readahead(read) && is_crossed_locked(pages, read->came_ms)) {
+        if (has_turn) {
+            end_turn_locked(inode, false);
+        }
+        return -EAGAIN;
+    }
+    if (has_turn) {
+        pages->is_lowering = true;
+        pages->is_last_turn = read->is_at_end;
+        pages->turn_ms = read->came_ms;
+        inode->refs++;
+    }
+    return has_turn;
+}
+
+void inode_size_end_turn(struct inode *inode)
+{
+    struct inode_pages *pages = &inode->pages;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    assert(pages->is_lowering);
+    if (is_crossed_locked(pages, pages->turn_ms)) {
+        mark_locked(pages, pages->lowest_end);
+    } else {
+        pages->longest_size = MIN(pages->longest_size, pages->lowest_end);
+    }
+    if (!pages->is_last_turn) {
+        pages->crossed_ms = clock_mono_ms();
+    }
+    end_turn_locked(inode, true);
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    inode_put(inode);
+}
+
+void inode_size_note_crossing(struct inode_table *table, uint64_t ino)
+{
+    LOCK_GUARD(&table->lock);
+    struct inode *inode = inode_find_locked(table, ino);
+
+    if (inode != NULL) {
+        inode->pages.crossed_ms = clock_mono_ms();
+    }
+}
+
+/* ------------------------------------------------------------ other changes */
+
+void inode_size_truncated(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.longest_size = 0;
 }
 
 bool inode_size_require(struct inode *inode, uint64_t size)
@@ -135,6 +279,7 @@ void inode_size_emptied(struct inode *inode)
     LOCK_GUARD(&inode->table->lock);
     inode->pages.append_end = 0;
     cut_locked(inode, 0);
+    inode->pages.longest_size = 0;
 }
 
 void inode_size_appended(struct inode *inode, uint64_t end)

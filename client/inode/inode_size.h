@@ -22,8 +22,27 @@ uint32_t inode_size_stamp(struct inode *inode);
  * cache it. */
 uint64_t inode_size_export(struct inode *inode, uint64_t size, uint32_t stamp);
 
-/* The kernel is about to get a READ that ends early, at `size`. */
-void inode_size_end_read(struct inode *inode, uint64_t size, uint32_t stamp);
+/* A READ of pages that ends early. */
+struct short_read {
+    uint64_t offset TRANSIENT, size TRANSIENT; /* as requested */
+    uint64_t end TRANSIENT;                    /* of its data, or `offset` */
+    bool is_at_end TRANSIENT; /* the file ends there, not before */
+    uint32_t stamp TRANSIENT;
+    int64_t came_ms TRANSIENT; /* by clock_mono_ms() */
+};
+
+/* The kernel is about to get the reply. This may wait briefly for other READs.
+ * Returns 1 if inode_size_end_turn() must follow the reply, and otherwise 0.
+ * Errors: -EAGAIN the READ must fail */
+MUST_CHECK int inode_size_end_read(struct inode *inode,
+                                   const struct short_read *read);
+void inode_size_end_turn(struct inode *inode);
+
+/* The kernel is about to ignore the sizes of the READs that it has sent. */
+void inode_size_note_crossing(struct inode_table *table, uint64_t ino);
+
+/* The kernel sets its size to that of a truncation, whatever has crossed it. */
+void inode_size_truncated(struct inode *inode);
 
 /* The open file has this size. If the kernel may have a smaller one, its cache
  * counts as invalid until a refresh has raised that, and this returns true. */

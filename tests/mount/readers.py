@@ -134,6 +134,28 @@ def check_truncations():
         assert found == data, f"{way} has read {len(found)} bytes of {set(found)}, not {len(data)}"
 
 
+def check_readers_after_a_cut():
+    """The kernel takes its size from only the first of several short READs that are in flight."""
+    part = 1 << 18
+    writer = os.open(THERE / "parts", os.O_RDWR | os.O_CREAT)
+    for kind in ways.Read, ways.Sendfile:
+        readers = [kind(os.open(HERE / "parts", os.O_RDWR)) for _ in range(4)]
+        with concurrent.futures.ThreadPoolExecutor(len(readers)) as pool:
+            for n in range(12):
+                os.pwrite(writer, b"x" * part * len(readers), 0)
+                os.fsync(writer)
+                assert os.pread(readers[0].fd, 1, 0) == b"x"
+                size = random.randrange(1, 20000)
+                os.ftruncate(writer, size)
+                if kind is ways.Sendfile:
+                    after_a_lock(readers[0].fd)
+                for i in (3, 2, 1, 0) if n % 2 else ():
+                    os.posix_fadvise(readers[0].fd, i * part, 65536, os.POSIX_FADV_WILLNEED)
+                reads = [pool.submit(way.read, i * part, 60000) for i, way in enumerate(readers)]
+                found = [len(read.result()) for read in reads]
+                assert found == [size, 0, 0, 0], f"{readers[0]} has read {found} of {size} bytes"
+
+
 def check_write_beyond_the_end():
     """The kernel raises its size for a local write, over what another mount has appended."""
     for n, gap in enumerate((10, 5000)):
@@ -156,6 +178,7 @@ def main():
         check(kind, f"{name}-locked", kind.strict, [], False)
     check(Log, "log-alone", [], silent, False)
     check_truncations()
+    check_readers_after_a_cut()
     check_write_beyond_the_end()
 
 

@@ -77,6 +77,7 @@ grep "serving again" "$log" | contains "unsaved_files=[1-9]" || fail "nothing wa
 anonymous=$(awk '/^RssAnon/ {print $2}' "/proc/$(cat "$pid_file")/status")
 [ "$anonymous" -lt $((30 << 10)) ] || fail "the successor has copied its data, and has $anonymous KiB"
 : >"$work/turn"
+[ "$(stat -f -c %b "$mnt")" -gt 0 ] || fail "the mount has no size before it has noticed the outage"
 wait_until 60 grep -q "not connected, waiting" "$log" || fail "the outage is not noticed"
 [ "$(stat -c %a "$mnt")" = 755 ] || fail "the mount point has no attributes"
 [ "$(stat -f -c %b "$mnt")" -gt 0 ] || fail "the mount has no size"
