@@ -206,6 +206,15 @@ bool local_server_has_replaced(const struct local_server *server,
 
 /* ---------------------------------------------------------------- the lock */
 
+const char *local_server_reason_path(const struct local_server *server,
+                                     uint32_t node,
+                                     struct arena *arena)
+{
+    return server->dir != NULL
+               ? arena_printf(arena, "%s/reason-%" PRIu32, server->dir, node)
+               : NULL;
+}
+
 bool local_server_is_running(const char *dir, struct arena *arena)
 {
     struct flock lock = { .l_type = F_RDLCK };

@@ -65,6 +65,12 @@ const struct local_disk *local_server_disk_at(const struct local_server *server,
 bool local_server_has_replaced(const struct local_server *server,
                                const char *path);
 
+/* The file that says why the disk of `node` is out, if the server knows that.
+ * NULL if the record is not stored. */
+const char *local_server_reason_path(const struct local_server *server,
+                                     uint32_t node,
+                                     struct arena *arena);
+
 /* Whether a server runs with the directory `dir`. */
 bool local_server_is_running(const char *dir, struct arena *arena);
 

@@ -9,6 +9,7 @@ common_sources = files(
   'crc.c',
   'encoding.c',
   'err.c',
+  'disk_outages.c',
   'fd_io.c',
   'hash_table.c',
   'local_inode.c',

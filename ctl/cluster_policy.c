@@ -22,6 +22,8 @@ struct level {
 struct walk {
     const struct tree_call *call; /* borrowed */
     uint32_t policy;
+    bool is_recursive;
+    bool only_protects; /* see cluster_policy_protect() */
     struct policy_batch batch;
     struct level next; /* to be listed */
     uint64_t n_refused;
@@ -74,6 +76,14 @@ static void report_refusal(void *context, uint64_t ino, int rc)
     walk->n_refused++;
 }
 
+/* Give a policy without redundancy the new `coding`, and keep its suffixes. */
+static uint32_t protect(uint32_t policy, uint32_t coding)
+{
+    return policy != 0 && policy_m(policy) == 0 && !policy_needs_classes(policy)
+               ? (policy & ~policy_pack(policy_k(policy), 0)) | coding
+               : policy;
+}
+
 /* Another coding must not decrypt anything. `attr` is
  * NULL if the inode's attributes are not known yet. */
 static int choose_policy(struct walk *walk,
@@ -86,8 +96,8 @@ static int choose_policy(struct walk *walk,
     int rc = 0;
 
     *ret_policy = walk->policy;
-    if ((walk->policy & POLICY_ENCRYPTED) != 0 ||
-        tree_call_has(call, "decrypt")) {
+    if (!walk->only_protects && ((walk->policy & POLICY_ENCRYPTED) != 0 ||
+                                 tree_call_has(call, "decrypt"))) {
         return 0;
     }
     if (attr == NULL) {
@@ -95,7 +105,9 @@ static int choose_policy(struct walk *walk,
                                   &fetched);
         attr = &fetched;
     }
-    if (rc == 0 && (attr->policy & POLICY_ENCRYPTED) != 0) {
+    if (rc == 0 && walk->only_protects) {
+        *ret_policy = protect(attr->policy, get_default(call));
+    } else if (rc == 0 && (attr->policy & POLICY_ENCRYPTED) != 0) {
         *ret_policy = policy_encrypt(walk->policy != 0 ? walk->policy
                                                        : get_default(call));
         walk->n_kept_encrypted++;
@@ -114,7 +126,7 @@ static int add_inode(struct walk *walk,
     if (rc != 0) {
         return rc;
     }
-    if (S_ISDIR(mode) && tree_call_has(walk->call, "R")) {
+    if (S_ISDIR(mode) && walk->is_recursive) {
         if (ARRAY_GROW(&walk->next.directories, walk->next.n) != 0) {
             return -ENOMEM;
         }
@@ -170,9 +182,10 @@ int cluster_policy_set(const struct tree_call *call,
     struct light_client light = { .rpc = call->rpc,
                                   .map = call->map,
                                   .msg = msg };
-    struct walk walk = {
-        .call = call, .batch = { &light, report_refusal, .context = &walk }
-    };
+    struct walk walk = { .call = call,
+                         .is_recursive = tree_call_has(call, "R"),
+                         .batch = { &light, report_refusal,
+                                    .context = &walk } };
     uint32_t k, m, suffixes;
     int rc = policy_parse_full(call->operands[1], &k, &m, &suffixes, msg);
 
@@ -186,7 +199,7 @@ int cluster_policy_set(const struct tree_call *call,
     if (rc == 0) {
         rc = change_tree(&walk, path);
     }
-    if (rc == 0 && tree_call_has(call, "R") &&
+    if (rc == 0 && walk.is_recursive &&
         call->map->feature_level >= FEATURE_LEVEL_TRASH) {
         rc = trash_follow_policy_as(call, 0, msg);
     }
@@ -195,6 +208,32 @@ int cluster_policy_set(const struct tree_call *call,
         errmsg_set(msg, "%" PRIu64 " files or directories could not be changed",
                    walk.n_refused);
         rc = -EPERM;
+    }
+    free(walk.next.directories);
+    light_client_close(&light);
+    return rc;
+}
+
+int cluster_policy_protect(const struct tree_call *call, struct errmsg *msg)
+{
+    struct light_client light = { .rpc = call->rpc,
+                                  .map = call->map,
+                                  .msg = msg };
+    struct walk walk = { .call = call,
+                         .is_recursive = true,
+                         .only_protects = true,
+                         .batch = { &light, report_refusal,
+                                    .context = &walk } };
+    int rc = change_tree(
+        &walk, &(struct tree_path){ .ino = FILESYSTEM_ROOT, .type = S_IFDIR });
+
+    if (rc == 0) {
+        struct tree_call on_root = *call;
+
+        on_root.command = &(const struct tree_command){ 0 };
+        on_root.operands = (const char *const[]){ "/", NULL };
+        on_root.n_operands = 1;
+        rc = trash_follow_policy_as(&on_root, 0, msg);
     }
     free(walk.next.directories);
     light_client_close(&light);

@@ -25,5 +25,11 @@ MUST_CHECK int cluster_policy_set(const struct tree_call *call,
                                   const struct tree_path *path,
                                   struct errmsg *msg);
 
+/* Convert all files that follow the default policy, or have one without
+ * redundancy, to the default's coding. They keep their compression and their
+ * encryption. Errors: those of meta_client.h */
+MUST_CHECK int cluster_policy_protect(const struct tree_call *call,
+                                      struct errmsg *msg);
+
 /* Say on standard error how many inodes have kept their encryption, if any. */
 void cluster_policy_note_kept(uint64_t n);

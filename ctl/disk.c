@@ -16,18 +16,18 @@
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/rpc_address.h"
-#include "ctl/host/host_control.h"
-#include "ctl/host/host_mounts.h"
+#include "ctl/disk_change.h"
+#include "ctl/disk_server.h"
+#include "ctl/host/host_copy.h"
+#include "ctl/host/host_service.h"
 #include "ctl/host_setup.h"
 #include "ctl/node.h"
-#include "ctl/status/status.h"
 
-#define MAP_TIMEOUT_MS   4000
-#define STATS_TIMEOUT_MS 3000
-#define ELECTION_MS      3000
+#define MAP_TIMEOUT_MS 4000
 
 /* This machine and its cluster. */
 struct machine {
+    const struct tree_call *call;    /* borrowed */
     const struct host_setup *setup;  /* borrowed */
     struct node_files_list nodes;    /* owned */
     struct cluster_map *conf;        /* counted: the local cluster.conf */
@@ -290,9 +290,11 @@ static int add_nodes(const struct machine *machine, struct errmsg *msg)
  * Errors, described in `msg`: -ENOENT this machine has no node; -EHOSTUNREACH
  * the cluster, or its certificate authority, is unreachable; those of
  * host_setup.h and of the cluster */
-static int disk_add(const struct host_setup *setup, struct errmsg *msg)
+static int disk_add(const struct tree_call *call,
+                    const struct host_setup *setup,
+                    struct errmsg *msg)
 {
-    struct machine machine = { .setup = setup };
+    struct machine machine = { .call = call, .setup = setup };
     struct host_disks *disks = setup->disks;
     int rc = machine_open(&machine, msg);
 
@@ -307,6 +309,15 @@ static int disk_add(const struct host_setup *setup, struct errmsg *msg)
     }
     if (rc == 0) {
         rc = machine_connect(&machine, msg);
+    }
+    if (rc == 0) {
+        struct disk_change change = { .call = call,
+                                      .rpc = machine.rpc,
+                                      .map = machine.map,
+                                      .new = disks->data[0],
+                                      .kind = CHANGE_ADD };
+
+        rc = disk_change_check(&change, msg);
     }
     if (rc == 0) {
         rc = add_nodes(&machine, msg);
@@ -354,14 +365,29 @@ static const struct node_files_conf *find_old(const struct machine *machine,
     return NULL;
 }
 
+/* Whether an interrupted command has left a copy in the directory. */
+static bool has_unused_copy(const struct machine *machine, const char *path)
+{
+    for (size_t i = 0; i < machine->nodes.n; i++) {
+        if (names_node(path, &machine->nodes.confs[i])) {
+            return false;
+        }
+    }
+    return host_copy_exists(path);
+}
+
 /* Resolve and check the new directory, which may be the old path. */
-static int check_new(const struct host_setup *setup,
+static int check_new(const struct machine *machine,
                      const struct node_files_conf *conf,
                      struct errmsg *msg)
 {
+    const struct host_setup *setup = machine->setup;
     struct host_disks *disks = setup->disks;
     int rc;
 
+    if (disks->n > 0 && has_unused_copy(machine, disks->data[0])) {
+        return host_disks_resolve(disks, stderr, msg);
+    }
     if (disks->n > 0 && !names_node(disks->data[0], conf)) {
         return host_setup_check(setup, 0, 1, msg);
     }
@@ -372,16 +398,11 @@ static int check_new(const struct host_setup *setup,
     return rc == 0 ? host_disks_check_empty(disks->data[0], msg) : rc;
 }
 
-/* A node that still serves may have the last blocks that some stripes need. */
-static int check_dispensable(const struct machine *machine,
-                             uint32_t id,
-                             struct errmsg *msg)
+static int check_member(const struct machine *machine,
+                        uint32_t id,
+                        struct errmsg *msg)
 {
-    const struct cluster_node *node = cluster_map_node(machine->map, id);
-    struct cluster_status status;
-    int rc;
-
-    if (node == NULL) {
+    if (cluster_map_node(machine->map, id) == NULL) {
         errmsg_set(msg,
                    "node %" PRIu32
                    " has been removed from the cluster: disable "
@@ -390,23 +411,7 @@ static int check_dispensable(const struct machine *machine,
                    id, id);
         return -ENOENT;
     }
-    rc = status_collect_stable(machine->rpc, machine->map, STATS_TIMEOUT_MS,
-                               ELECTION_MS, &status);
-    if (rc != 0) {
-        errmsg_set(msg, "cannot get the cluster's status: %s", err_text(rc));
-        return rc;
-    }
-    if (status.nodes[node - machine->map->nodes].up &&
-        (status.n_losable < 1 || status.redundancy == HEALTH_AT_RISK)) {
-        errmsg_set(msg,
-                   "node %" PRIu32 " is up, and the cluster cannot lose a disk "
-                   "now: wait for 'gabion repair', or add the new disk and "
-                   "drain this one",
-                   id);
-        rc = -EBUSY;
-    }
-    status_clear(&status);
-    return rc;
+    return 0;
 }
 
 /* Renewed certificates were on the old disk. The one in the configuration
@@ -429,29 +434,65 @@ static int refresh_identity(const struct machine *machine,
     return rc;
 }
 
-static int replace(struct machine *machine,
+/* The node's next start uses the new directory. */
+static int switch_directory(const struct host_setup *setup,
+                            const struct node_files_conf *conf,
+                            struct errmsg *msg)
+{
+    int rc = host_setup_assign(setup, conf->id, setup->disks->data[0],
+                               conf->metadata, msg);
+
+    return rc == 0 ? node_files_set(setup->dir, conf->id, "data",
+                                    setup->disks->data[0], msg)
+                   : rc;
+}
+
+/* Complete the copy. After a failure, the node runs on its old disk again. */
+static int hand_over(const struct machine *machine,
+                     const struct node_files_conf *conf,
+                     struct errmsg *msg)
+{
+    const struct host_setup *setup = machine->setup;
+    const char *new = setup->disks->data[0];
+    struct errmsg ignored;
+    int rc = host_service_stop(conf->id, msg);
+
+    if (rc == 0) {
+        rc = host_copy_finish(conf->data, new, msg);
+    }
+    if (rc == 0) {
+        rc = switch_directory(setup, conf, msg);
+    }
+    if (rc != 0) {
+        return host_setup_assign(setup, conf->id, conf->data, conf->metadata,
+                                 &ignored) == 0 &&
+                       host_service_start(conf->id, 1, &ignored) == 0
+                   ? rc
+                   : -EIO;
+    }
+    rc = host_copy_release(new, msg);
+    if (rc == 0) {
+        (void)fprintf(setup->file,
+                      "Node %" PRIu32
+                      " now has all its data in %s. The old disk is no longer\n"
+                      "needed, and the node must not run on it again.\n",
+                      conf->id, new);
+        rc = host_setup_join(setup, conf->id, 1, msg);
+    }
+    return rc == 0
+               ? node_measure_again(machine->rpc, machine->map, conf->id, msg)
+               : rc;
+}
+
+static int rebuild(const struct machine *machine,
                    const struct node_files_conf *conf,
                    struct errmsg *msg)
 {
     const struct host_setup *setup = machine->setup;
-    int rc = check_new(setup, conf, msg);
+    int rc = refresh_identity(machine, conf->id, msg);
 
     if (rc == 0) {
-        rc = machine_connect(machine, msg);
-    }
-    if (rc == 0) {
-        rc = check_dispensable(machine, conf->id, msg);
-    }
-    if (rc == 0) {
-        rc = refresh_identity(machine, conf->id, msg);
-    }
-    if (rc == 0) {
-        rc = host_setup_assign(setup, conf->id, setup->disks->data[0],
-                               conf->metadata, msg);
-    }
-    if (rc == 0) {
-        rc = node_files_set(setup->dir, conf->id, "data", setup->disks->data[0],
-                            msg);
+        rc = switch_directory(setup, conf, msg);
     }
     if (rc == 0) {
         (void)fprintf(setup->file,
@@ -464,83 +505,62 @@ static int replace(struct machine *machine,
     return rc;
 }
 
-/* Restart a node on an empty directory, so that the cluster rebuilds it. `old`
- * is the node's id or its data directory. The new directory is the one in
- * `setup`, or the same path if `setup` has none.
+static int replace(struct machine *machine,
+                   const struct node_files_conf *conf,
+                   struct errmsg *msg)
+{
+    const struct host_setup *setup = machine->setup;
+    struct disk_change change = { .call = machine->call,
+                                  .kind = CHANGE_REBUILD,
+                                  .node = conf->id };
+    int rc = check_new(machine, conf, msg);
+
+    if (rc == 0) {
+        rc = machine_connect(machine, msg);
+    }
+    if (rc == 0) {
+        rc = check_member(machine, conf->id, msg);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    change.rpc = machine->rpc;
+    change.map = machine->map;
+    change.new = change.copy = setup->disks->data[0];
+    /* A copy can be completed only if this command can stop the node. */
+    change.old =
+        host_setup_starts_services(setup) && !names_node(change.new, conf)
+            ? conf->data
+            : NULL;
+    rc = disk_change_check(&change, msg);
+    if (rc != 0) {
+        return rc;
+    }
+    return change.kind == CHANGE_COPY ? hand_over(machine, conf, msg)
+                                      : rebuild(machine, conf, msg);
+}
+
+/* Restart a node on a copy of its directory or, if it is down, on an empty one,
+ * which the cluster fills. The first operand is the node's id or its data
+ * directory. The new directory is the one in `setup`, or the same path if
+ * `setup` has none.
  *
  * Errors, described in `msg`: those of disk_add(); -EBUSY the old disk is in
  * use, and the cluster cannot do without it now */
-static int disk_replace(const struct host_setup *setup,
-                        const char *old,
+static int disk_replace(const struct tree_call *call,
+                        const struct host_setup *setup,
                         struct errmsg *msg)
 {
-    struct machine machine = { .setup = setup };
+    struct machine machine = { .call = call, .setup = setup };
     int rc = machine_open(&machine, msg);
 
     if (rc == 0) {
-        const struct node_files_conf *conf = find_old(&machine, old, msg);
+        const struct node_files_conf *conf =
+            find_old(&machine, call->operands[0], msg);
 
         rc = conf != NULL ? replace(&machine, conf, msg) : -ENOENT;
     }
     machine_close(&machine);
-    return rc;
-}
-
-/* --------------------------------------------------- the disks of a server */
-
-/* `old` and `new` may be NULL. */
-static int request_change(const struct local_server *server,
-                          enum host_change change,
-                          const char *old,
-                          const char *new,
-                          FILE *file,
-                          struct errmsg *msg)
-{
-    struct host_request request = { .change = change };
-    struct arena arena = { 0 };
-    uint64_t id;
-    int rc;
-
-    if (old != NULL && config_parse_uint(old, 1, UINT16_MAX, &id) == 0) {
-        request.node = (uint32_t)id;
-    } else if (old != NULL) {
-        (void)snprintf(request.old_path, sizeof request.old_path, "%s",
-                       host_mounts_canonical(old, &arena));
-    }
-    if (new != NULL) {
-        (void)snprintf(request.new_path, sizeof request.new_path, "%s",
-                       host_mounts_canonical(new, &arena));
-    }
-    arena_close(&arena);
-    rc = host_control_call(server->dir, &request, msg);
-    if (rc == 0) {
-        (void)fprintf(file, "%s\n", msg->text);
-    }
-    return rc;
-}
-
-static int change_server(const struct tree_call *call,
-                         const struct local_server *server,
-                         struct errmsg *msg)
-{
-    const struct host_disks *disks = call->request;
-    int rc = 0;
-
-    if (tree_call_has(call, "metadata") || tree_call_has(call, "no-start")) {
-        errmsg_set(msg, "--metadata and --no-start do not apply to the disks "
-                        "of gabion server");
-        return -EINVAL;
-    }
-    if (!tree_call_is(call, "add")) {
-        return request_change(
-            server, tree_call_is(call, "detach") ? HOST_DETACH : HOST_REPLACE,
-            call->operands[0], disks->n > 0 ? disks->data[0] : NULL, call->file,
-            msg);
-    }
-    for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        rc = request_change(server, HOST_ADD, NULL, disks->data[i], call->file,
-                            msg);
-    }
     return rc;
 }
 
@@ -569,9 +589,8 @@ static int change_services(const struct tree_call *call, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
-    return tree_call_is(call, "add")
-               ? disk_add(&setup, msg)
-               : disk_replace(&setup, call->operands[0], msg);
+    return tree_call_is(call, "add") ? disk_add(call, &setup, msg)
+                                     : disk_replace(call, &setup, msg);
 }
 
 static int run(const struct tree_call *call, struct errmsg *msg)
@@ -579,7 +598,7 @@ static int run(const struct tree_call *call, struct errmsg *msg)
     struct arena arena = { 0 };
     const struct local_server *server =
         local_cluster_find_server(tree_call_option(call, "dir"), &arena);
-    int rc = server != NULL ? change_server(call, server, msg)
+    int rc = server != NULL ? disk_server_change(call, server, msg)
                             : change_services(call, msg);
 
     arena_close(&arena);
@@ -588,8 +607,8 @@ static int run(const struct tree_call *call, struct errmsg *msg)
 
 /* clang-format off */
 static const char help[] =
-    "gabion disk add DIR... [--metadata DIR] [--no-start] [--dir DIR]\n"
-    "gabion disk replace ID|OLD [NEW] [--no-start] [--dir DIR]\n"
+    "gabion disk add DIR... [--space] [--metadata DIR] [--no-start] [--dir DIR]\n"
+    "gabion disk replace ID|OLD [NEW] [--rebuild] [--yes] [--no-start] [--dir DIR]\n"
     "gabion disk detach ID|OLD [--dir DIR]\n"
     "\n"
     "Change the disks of this machine, as root, while the cluster stays online. The\n"
@@ -600,14 +619,24 @@ static const char help[] =
     "Commands:\n"
     "  add      make a node for each empty directory, in the zone of this host and on\n"
     "           its next free port, and start it. The node with authority.pem must\n"
-    "           be up. Data then moves to the disk, in proportion to its size\n"
+    "           be up. Data then moves to the disk, in proportion to its size. The\n"
+    "           second disk of a gabion server becomes a mirror of the first\n"
     "  replace  restart the node ID, or the one whose data directory is OLD, on the\n"
-    "           empty directory NEW, by default the same path. The cluster rebuilds\n"
-    "           its data. Refused if the node is up and no disk may fail now\n"
-    "  detach   let a gabion server with two disks continue without the failed one.\n"
-    "           New data has one copy until that disk is back or replaced\n"
+    "           empty directory NEW, by default the same path. A disk that works is\n"
+    "           copied first, and serves meanwhile. Otherwise the cluster rebuilds\n"
+    "           its data\n"
+    "  detach   let a gabion server with two disks continue without the failed one,\n"
+    "           if it has not done so by itself. New data has one copy until that\n"
+    "           disk is back or replaced\n"
+    "\n"
+    "Each command prints how many disks may fail during the change and after it. It\n"
+    "refuses to lose data, and on a terminal it asks before it lowers that number.\n"
     "\n"
     "Options:\n"
+    "  --space          add: use a second disk for more space, not as a mirror\n"
+    "  --rebuild        replace: do not copy the old disk, although it works\n"
+    "  --yes            do not ask, and give up a disk that is down even if it may\n"
+    "                   have the only copy of some data\n"
     METADATA_OPTION
     "                   (default: as for the machine's last node)\n"
     NO_START_OPTION
@@ -623,10 +652,10 @@ static const char help[] =
 static const struct tree_command subcommands[] = {
     { "add", .required = { "the data directory on the new disk" },
       .n_optional = TREE_ANY_NUMBER,
-      .options = { "metadata=", "no-start", "dir=" },
+      .options = { "metadata=", "no-start", "dir=", "space", "yes" },
       .parse_operand = parse_disk, .run = run },
     { "replace", .required = { "the id or the data directory of the node" },
-      .n_optional = 1, .options = { "no-start", "dir=" },
+      .n_optional = 1, .options = { "no-start", "dir=", "rebuild", "yes" },
       .parse_operand = parse_disk, .run = run },
     { "detach", .required = { "the id or the directory of the failed disk" },
       .options = { "dir=" }, .run = run },

@@ -113,7 +113,7 @@ int host_setup_put_node(const struct host_setup *setup,
     return rc == 0 ? node_files_put_conf(setup->dir, &conf, msg) : rc;
 }
 
-static bool starts_services(const struct host_setup *setup)
+bool host_setup_starts_services(const struct host_setup *setup)
 {
     return has_units(setup) && setup->disks->n > 0 && !setup->is_manual &&
            host_service_has_systemd();
@@ -133,7 +133,7 @@ int host_setup_start(const struct host_setup *setup,
     }
     (void)fprintf(setup->file, " %" PRIu32 ", set up in %s. ", first + n - 1,
                   setup->dir);
-    if (starts_services(setup)) {
+    if (host_setup_starts_services(setup)) {
         (void)fprintf(setup->file, "%sing %s.\n", verb, n > 1 ? "them" : "it");
         (void)fflush(setup->file);
         return host_service_start(first, n, msg);
@@ -170,7 +170,7 @@ int host_setup_join(const struct host_setup *setup,
 {
     int rc = host_setup_start(setup, first, n, msg);
 
-    if (rc == 0 && starts_services(setup) &&
+    if (rc == 0 && host_setup_starts_services(setup) &&
         !wait_registered(setup->dir, first, n)) {
         errmsg_set(
             msg,

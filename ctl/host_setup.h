@@ -63,6 +63,9 @@ MUST_CHECK int host_setup_put_node(const struct host_setup *setup,
                                    bool has_authority,
                                    struct errmsg *msg);
 
+/* Whether host_setup_start() starts the nodes itself. */
+bool host_setup_starts_services(const struct host_setup *setup);
+
 /* Start the `n` nodes from `first` on, or print how to start them.
  * Errors: those of host_service_start() */
 MUST_CHECK int host_setup_start(const struct host_setup *setup,

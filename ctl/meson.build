@@ -6,6 +6,8 @@ ctl_sources = files(
   'cluster_policy.c',
   'create.c',
   'disk.c',
+  'disk_change.c',
+  'disk_server.c',
   'durability_command.c',
   'host_setup.c',
   'identities.c',

@@ -11,6 +11,8 @@
 #include "cli/output/json.h"
 #include "cluster/map/cluster_space.h"
 #include "ctl/join.h"
+#include "ctl/status/change_check.h"
+#include "ctl/status/status_disks.h"
 #include "ctl/util/host_alias.h"
 #include "ctl/util/node_name.h"
 
@@ -318,12 +320,36 @@ static int change_node(const struct tree_call *call,
                        struct errmsg *msg)
 {
     const struct node_request *wanted = call->request;
-    int rc = CALL_CHANGE_NODE(TO_PLANNER(call->rpc, call->map, msg), NULL,
-                              .node = wanted->node, .change = change,
-                              .weight = weight);
+    int rc = CALL_CHANGE_NODE(
+        TO_PLANNER(call->rpc, call->map, msg), NULL, .node = wanted->node,
+        .change = change, .weight = weight,
+        .allows_pair = status_disks_are_served(call->map, wanted->node));
 
     if (rc == 0) {
         print_changed(call, wanted->node, text);
+    }
+    return rc;
+}
+
+static int check_drain(const struct tree_call *call,
+                       uint32_t node,
+                       struct errmsg *msg)
+{
+    const struct change change = { .kind = CHANGE_DRAIN, .node = node };
+    struct cluster_status status;
+    int rc = check_room(call->rpc, call->map, node, msg);
+
+    /* The cluster refuses a drain that leaves too few nodes, and says why. */
+    if (rc != 0 || cluster_map_node(call->map, node) == NULL ||
+        change_check_count_usable(call->map, node) <
+            call->map->policy.k + call->map->policy.m) {
+        return rc;
+    }
+    rc = change_check_collect(call->rpc, call->map, &status, msg);
+    if (rc == 0) {
+        rc = change_check_run(&status, &change, tree_call_has(call, "yes"),
+                              call->json ? NULL : call->file, msg);
+        status_clear(&status);
     }
     return rc;
 }
@@ -337,7 +363,7 @@ int node_drain(const struct tree_call *call, struct errmsg *msg)
         return change_node(call, GABION__NODE_CHANGE__NODE_UNDRAIN, 0,
                            "is no longer draining: data moves back to it", msg);
     }
-    rc = check_room(call->rpc, call->map, wanted->node, msg);
+    rc = check_drain(call, wanted->node, msg);
     if (rc != 0) {
         return rc;
     }
@@ -363,6 +389,28 @@ int node_weight(const struct tree_call *call, struct errmsg *msg)
         weight != 0 ? GABION__NODE_CHANGE__NODE_WEIGHT
                     : GABION__NODE_CHANGE__NODE_WEIGH_DISK,
         weight, "has a new weight: data is rebalanced in the background", msg);
+}
+
+int node_measure_again(struct rpc_client *rpc,
+                       const struct cluster_map *map,
+                       uint32_t id,
+                       struct errmsg *msg)
+{
+    const struct cluster_node *node = cluster_map_node(map, id);
+    int rc = 0;
+
+    if (node != NULL &&
+        node->weight_source == GABION__WEIGHT_SOURCE__WEIGHT_MEASURED) {
+        rc = CALL_CHANGE_NODE(TO_PLANNER(rpc, map, msg), NULL, .node = id,
+                              .change = GABION__NODE_CHANGE__NODE_WEIGH_DISK);
+    }
+    if (rc == 0 && node != NULL &&
+        node->class_source == GABION__CLASS_SOURCE__CLASS_DETECTED) {
+        rc = CALL_CHANGE_NODE(TO_PLANNER(rpc, map, msg), NULL, .zoned = &id,
+                              .n_zoned = 1,
+                              .change = GABION__NODE_CHANGE__NODE_CLASS);
+    }
+    return rc;
 }
 
 int node_remove(const struct tree_call *call, struct errmsg *msg)

@@ -84,3 +84,10 @@ MUST_CHECK int node_drain(const struct tree_call *call, struct errmsg *msg);
 MUST_CHECK int node_weight(const struct tree_call *call, struct errmsg *msg);
 MUST_CHECK int node_remove(const struct tree_call *call, struct errmsg *msg);
 MUST_CHECK int node_spread(const struct tree_call *call, struct errmsg *msg);
+
+/* Have the weight and the class of a node follow its new disk, unless an
+ * administrator has chosen them. Errors: those of node_add_one() */
+MUST_CHECK int node_measure_again(struct rpc_client *rpc,
+                                  const struct cluster_map *map,
+                                  uint32_t id,
+                                  struct errmsg *msg);

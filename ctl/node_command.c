@@ -31,7 +31,7 @@ static const char help[] =
     "gabion node zone ID|HOST... ZONE [--json]\n"
     "gabion node class ID|HOST... CLASS [--json]\n"
     "gabion node weight ID W [--json]\n"
-    "gabion node drain ID [--cancel] [--json]\n"
+    "gabion node drain ID [--cancel] [--yes] [--json]\n"
     "gabion node remove ID [--json]\n"
     "gabion node dead ID [--json]\n"
     "gabion node maintenance ID|HOST... [--for TIME | --cancel]\n"
@@ -73,6 +73,7 @@ static const char help[] =
     "  --dir DIR        join: where to write the node's files (default: /etc/gabion)\n"
     "  --cancel         drain: stop draining, and move data back to the node.\n"
     "                   maintenance: end it now\n"
+    "  --yes            drain: do not ask if the cluster will then survive less\n"
     "  --for TIME       maintenance: its time limit, at most 30d (default: 1h)\n"
     "\n"
     "Options of join:\n" DATA_OPTIONS
@@ -81,9 +82,8 @@ static const char help[] =
     "\n"
     "Examples:\n"
     "  gabion node add host4 --disks 4 --zone rack2\n"
-    "  gabion node token 13-16 --authority /etc/gabion/authority.pem\n"
     "  gabion node zone host1 host2 rack1\n"
-    "  gabion node drain 3 --cluster host1 && gabion node list --cluster host1\n";
+    "  gabion node drain 3 --cluster host1 && gabion node list\n";
 /* clang-format on */
 
 static int parse_zone(struct tree_call *call,
@@ -324,7 +324,7 @@ static const struct tree_command subcommands[] = {
       .n_optional = TREE_ANY_NUMBER, .check = check_class, .run = node_class },
     { "dead", .required = { "the node id" }, .flags = TREE_PRECHECKED,
       .parse_operand = parse_id, .run = node_dead },
-    { "drain", .required = { "the node id" }, .options = { "cancel" },
+    { "drain", .required = { "the node id" }, .options = { "cancel", "yes" },
       .flags = TREE_PRECHECKED, .parse_operand = parse_id, .run = node_drain },
     { "maintenance", .required = { "a node id or a host" },
       .n_optional = TREE_ANY_NUMBER, .options = { "cancel", "for=" },

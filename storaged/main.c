@@ -15,6 +15,7 @@
 #include "cluster/map/topology.h"
 #include "common/buf.h"
 #include "common/clock.h"
+#include "common/disk_outages.h"
 #include "common/log.h"
 #include "common/metrics_http.h"
 #include "common/rpc/express/express_accept.h"
@@ -442,6 +443,9 @@ static int run_node(const struct process *process,
     }
     if (rc != 0) { /* a clock that is ahead looks like an expiry */
         return fail(rc == -EKEYEXPIRED ? EXIT_NODE : EXIT_CONFIG, msg.text);
+    }
+    if (process->restart.is_outage) {
+        disk_outages_add(options->data);
     }
     rc = open_node(&config, &node, &msg);
     if (rc == 0) {

@@ -91,6 +91,7 @@ static void set_damage(const struct node_report *report,
     reply->n_recent_metadata_disk_errors = scrub.metadata_errors.n_recent;
     reply->metadata_disk_is_failing =
         disk_errors_is_failing(&scrub.metadata_errors);
+    reply->n_recent_disk_outages = disk_outages_count_recent(report->outages);
     reply->n_unreported_damage = inventory.n_unreported;
 }
 
@@ -100,6 +101,7 @@ void node_report_set_disks(struct node_report *report,
 {
     (void)snprintf(report->data_path, sizeof report->data_path, "%s", data);
     report->disk_class = disk_meter_class(data);
+    report->outages = disk_outages_get(data);
     report->has_fast_metadata =
         metadata != NULL && disk_meter_class(metadata) == DISK_CLASS_SSD;
 }

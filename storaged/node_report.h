@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "cluster/time/agreed_time.h"
+#include "common/disk_outages.h"
 #include "common/rpc/rpc_server.h"
 #include "common/tls/expiry.h"
 #include "proto/block.pb-c.h"
@@ -33,6 +34,7 @@ struct node_report {
     struct restore_service *restores;
     char data_path[PATH_MAX];
     uint32_t disk_class;
+    struct disk_outages outages;
     bool has_fast_metadata;
 };
 

@@ -9,6 +9,7 @@
 #include "cluster/calls/cluster_client.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
+#include "common/object/policy.h"
 #include "common/thread/cpu_load.h"
 #include "common/thread/thread_pool.h"
 
@@ -388,6 +389,28 @@ static int open_quotas(struct client *client)
     return rc;
 }
 
+/* atime_writer_config.examine_tier. A file may take half of the free space. */
+static enum hot_tier_state examine_tier(void *context,
+                                        uint32_t policy,
+                                        uint64_t size)
+{
+    struct client *client = context;
+    struct cluster_map *map = map_watch_newest(client->watch);
+    Gabion__Spill spill = map->classes[policy_class(policy)].spill;
+    struct statvfs space;
+
+    cluster_map_unref(map);
+    if (spill == GABION__SPILL__SPILL_FULL) {
+        return HOT_TIER_FULL;
+    }
+    return spill == GABION__SPILL__SPILL_NONE && size > 0 &&
+                   statfs_cache_get(&client->statfs, policy_hot(policy),
+                                    &space) == 0 &&
+                   size <= (uint64_t)space.f_bavail * space.f_frsize / 2
+               ? HOT_TIER_HAS_ROOM
+               : HOT_TIER_TOO_SMALL;
+}
+
 static int open_read_times(struct client *client)
 {
     const struct client_config *settings = &client->config;
@@ -395,6 +418,8 @@ static int open_read_times(struct client *client)
         .meta = client->meta,
         .session = client->session,
         .inodes = client->inodes,
+        .examine_tier = examine_tier,
+        .context = client,
         .is_strict = settings->atime == ATIME_STRICT,
         .no_directories = settings->nodiratime,
         .tiers_only = settings->read_only || settings->atime == ATIME_NONE,

@@ -116,6 +116,11 @@ struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
                                   fs_attr_last(file->inode).size)) {
         inode_pages_await(file->inode, clock_mono_ms() + OPEN_REFRESH_MS);
     }
+    atime_writer_follow(client->atimes, file->inode,
+                        (struct file_access){
+                            .counts = file->has_valid_pages &&
+                                      (file->flags & O_NOATIME) == 0 &&
+                                      (file->flags & O_ACCMODE) != O_WRONLY });
     /* Reads from the cache do not reach the client, so the open updates the
      * access time in their place. */
     if (file->has_valid_pages &&

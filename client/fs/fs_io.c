@@ -80,6 +80,11 @@ int fs_cache_read(struct fs_file *file,
     if (rc == 0) {
         rc = read_current(file, io, buffer, view);
     }
+    if (rc == 0 && view->length > 0) {
+        atime_writer_follow(
+            file->client->atimes, file->inode,
+            (struct file_access){ io->offset, view->length, !io->no_atime });
+    }
     if (rc == 0 && !io->no_atime) {
         (void)atime_writer_record(file->client->atimes, file->inode);
     }

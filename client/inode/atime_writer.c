@@ -1,6 +1,7 @@
 #include "client/inode/atime_writer.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -13,9 +14,15 @@
 #include "common/thread/worker.h"
 
 #include "client/inode/inode_impl.h"
+#include "client/inode/inode_pages.h"
+#include "client/inode/inode_use.h"
 
 /* Interval at which access times are sent to the shards. */
 #define SAVE_MS 60000
+
+/* The same for the files in use while their hot tier is full. That is less than
+ * the age at which the shards evict data (tier_scan.c). */
+#define PRESSED_MS 2000
 
 /* The least time between two batches. */
 #define PAUSE_MS 20
@@ -32,12 +39,18 @@ struct atime_writer {
     struct worker worker;
     pthread_mutex_t lock;    /* guards what follows, except `taken` */
     bool is_started REBUILT; /* with `tiers_only`, at the first read */
+    bool is_urgent TRANSIENT;
+    int64_t saved_ms TRANSIENT;
+    _Atomic uint32_t era HINT; /* rises while a hot tier is full */
+    _Atomic bool was_full HINT;
+    _Atomic bool is_following HINT; /* files with tiers may be open */
     size_t n TRANSIENT;
     struct inode *read[READS_MAX] TRANSIENT;  /* counted */
     struct inode *taken[READS_MAX] TRANSIENT; /* counted: being saved */
 };
 
-#define DAY_NS (INT64_C(86400) * 1000000000)
+#define MIB    (UINT64_C(1) << 20)
+#define DAY_MS (INT64_C(86400) * 1000)
 
 /* The latest known access time, from any mount. */
 static int64_t atime_locked(const struct inode *inode)
@@ -135,12 +148,60 @@ static void save_shard(struct session *session, struct inode **read, size_t n)
     }
 }
 
+/* A file would only push other data out of a tier that is too small for it. */
+static bool take_return(const struct atime_writer_config *config,
+                        struct inode *inode)
+{
+    struct inode_use use;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    use = inode->use;
+    inode->use.return_policy = 0;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return use.return_policy != 0 &&
+           config->examine_tier(config->context, use.return_policy,
+                                (uint64_t)use.return_mib * MIB) ==
+               HOT_TIER_HAS_ROOM;
+}
+
+/* Send those of one shard's files back to their hot tiers that are due. */
+static void return_shard(const struct atime_writer_config *config,
+                         struct inode **read,
+                         size_t n)
+{
+    uint64_t inos[OP_READS_MAX];
+    int64_t times[OP_READS_MAX];
+    Gabion__NoteReads body = GABION__NOTE_READS__INIT;
+    Gabion__Op op = session_op(&body.base);
+    struct session_result result;
+
+    for (size_t i = 0; i < n; i++) {
+        if (take_return(config, read[i])) {
+            inos[body.n_ino++] = inode_number(read[i]);
+            times[body.n_atime_ns++] = inode_info(read[i]).read_ns;
+        }
+    }
+    body.ino = inos;
+    body.atime_ns = times;
+    body.tier = GABION__TIER__TIER_HOT;
+    if (body.n_ino > 0) {
+        int rc = session_submit(config->session, inos[0], &op, &result);
+
+        session_result_clear(&result);
+        if (rc != 0) {
+            log_debug("cannot return files to the hot tier error=%s",
+                      err_text(rc));
+        }
+    }
+}
+
 static void save(struct atime_writer *times, struct inode **read, size_t n)
 {
     while (n > 0) {
         size_t n_shard = gather_shard(times->config.meta, read, n);
 
         save_shard(times->config.session, read, n_shard);
+        return_shard(&times->config, read, n_shard);
         for (size_t i = 0; i < n_shard; i++) {
             inode_put(read[i]);
         }
@@ -149,37 +210,56 @@ static void save(struct atime_writer *times, struct inode **read, size_t n)
     }
 }
 
-/* A worker_step. */
-static int64_t save_all(void *context)
+static void save_all(struct atime_writer *times)
 {
-    struct atime_writer *times = context;
     size_t n;
 
     (void)pthread_mutex_lock(&times->lock);
     n = times->n;
     memcpy(times->taken, times->read, n * sizeof(void *));
     times->n = 0;
+    times->is_urgent = false;
     (void)pthread_mutex_unlock(&times->lock);
+    times->saved_ms = clock_mono_ms();
     save(times, times->taken, n);
-    return SAVE_MS;
+}
+
+static bool is_urgent(struct atime_writer *times)
+{
+    LOCK_GUARD(&times->lock);
+    return times->is_urgent;
+}
+
+static bool follow_open_files(struct atime_writer *times);
+
+/* A worker_step. */
+static int64_t step(void *context)
+{
+    struct atime_writer *times = context;
+    bool has_open = follow_open_files(times);
+
+    if (is_urgent(times) || clock_mono_ms() - times->saved_ms >= SAVE_MS) {
+        save_all(times);
+    }
+    return has_open
+               ? PRESSED_MS
+               : MAX(times->saved_ms + SAVE_MS - clock_mono_ms(), PAUSE_MS);
 }
 
 /* ------------------------------------------------------------------ reading */
 
 static int start_locked(struct atime_writer *times)
 {
-    int rc = times->is_started ? 0
-                               : worker_start(&times->worker, "atime", save_all,
-                                              times, PAUSE_MS);
+    int rc = times->is_started
+                 ? 0
+                 : worker_start(&times->worker, "atime", step, times, PAUSE_MS);
 
     times->is_started = rc == 0;
     return rc;
 }
 
 /* Queue the inode for the worker. */
-static void keep(struct atime_writer *times,
-                 struct inode *inode,
-                 bool is_urgent)
+static void keep(struct atime_writer *times, struct inode *inode)
 {
     bool is_kept;
 
@@ -188,7 +268,8 @@ static void keep(struct atime_writer *times,
               inode_get(times->config.inodes, inode_number(inode),
                         &times->read[times->n]) == 0;
     times->n += is_kept ? 1 : 0;
-    if (is_kept && (is_urgent || times->n == READS_MAX / 2)) {
+    if (is_kept && times->n == READS_MAX / 2) {
+        times->is_urgent = true;
         worker_wake(&times->worker);
     }
     (void)pthread_mutex_unlock(&times->lock);
@@ -197,24 +278,37 @@ static void keep(struct atime_writer *times,
     }
 }
 
-static bool record(struct atime_writer *times,
-                   struct inode *inode,
-                   uint32_t policy)
+/* Update the access time if it is `interval_ms` old. */
+static bool renew(struct atime_writer *times,
+                  struct inode *inode,
+                  int64_t interval_ms,
+                  bool is_due_now)
 {
-    int64_t quarter_ms = (int64_t)policy_cold_after_s(policy) * 1000 / 4;
-    int64_t interval_ns =
-        quarter_ms > 0 ? MIN(quarter_ms * 1000000, DAY_NS) : DAY_NS;
     bool is_kept;
 
-    if ((times->config.tiers_only && !policy_has_tiers(policy)) ||
-        !touch_atime(inode, clock_real_ns(),
-                     times->config.is_strict ? 0 : interval_ns, &is_kept)) {
+    if (!touch_atime(inode, clock_real_ns(), interval_ms * 1000000, &is_kept)) {
         return false;
     }
     if (!is_kept) {
-        keep(times, inode, quarter_ms > 0 && quarter_ms < SAVE_MS);
+        keep(times, inode);
+    }
+    if (is_due_now) {
+        atime_writer_wake(times);
     }
     return true;
+}
+
+static bool record(struct atime_writer *times,
+                   struct inode *inode,
+                   uint32_t policy,
+                   bool is_strict)
+{
+    int64_t quarter_ms = (int64_t)policy_cold_after_s(policy) * 1000 / 4;
+    int64_t interval_ms = quarter_ms > 0 ? MIN(quarter_ms, DAY_MS) : DAY_MS;
+
+    return (!times->config.tiers_only || policy_has_tiers(policy)) &&
+           renew(times, inode, is_strict ? 0 : interval_ms,
+                 quarter_ms > 0 && quarter_ms < SAVE_MS);
 }
 
 static uint32_t policy_of_file(struct inode *inode)
@@ -233,15 +327,104 @@ bool atime_writer_record(struct atime_writer *times, struct inode *inode)
     info = inode_info(inode);
     return (info.file_flags & FILE_FLAG_NOATIME) == 0 &&
            !(times->config.no_directories && S_ISDIR(info.mode)) &&
-           record(times, inode, policy_of_file(inode));
+           record(times, inode, policy_of_file(inode), times->config.is_strict);
+}
+
+/* -------------------------------------------------------------------- tiers */
+
+static bool is_full(struct atime_writer *times, uint32_t policy)
+{
+    bool is = times->config.examine_tier(times->config.context, policy, 0) ==
+              HOT_TIER_FULL;
+
+    if (atomic_exchange(&times->was_full, is) != is && is) {
+        times->era++;
+    }
+    return is;
+}
+
+/* Keep a file hot that is open or often read, or bring it back. */
+static void favour(struct atime_writer *times,
+                   struct inode *inode,
+                   const Gabion__Attr *attr)
+{
+    if (is_full(times, attr->policy)) {
+        (void)renew(times, inode, PRESSED_MS, true);
+    } else if (attr->size > 0 && inode_use_claim_return(inode, times->era)) {
+        (void)pthread_mutex_lock(&inode->table->lock);
+        inode->use.return_policy = attr->policy;
+        inode->use.return_mib =
+            (uint32_t)MIN(howmany(attr->size, MIB), UINT32_MAX);
+        (void)pthread_mutex_unlock(&inode->table->lock);
+        (void)renew(times, inode, 0, true);
+    }
+}
+
+/* Returns whether any file with tiers is open. */
+static bool follow_open_files(struct atime_writer *times)
+{
+    uint64_t *inos;
+    size_t n;
+
+    times->is_following = false;
+    n = inode_pages_list_tiered(times->config.inodes, &inos);
+    for (size_t i = 0; i < n; i++) {
+        struct inode *inode = inode_find(times->config.inodes, inos[i]);
+
+        if (inode != NULL &&
+            (inode_info(inode).file_flags & FILE_FLAG_NOATIME) == 0 &&
+            inode_use_is_held(inode)) {
+            const Gabion__Attr attr = inode_last_attr(inode);
+
+            (void)record(times, inode, attr.policy, false);
+            favour(times, inode, &attr);
+        }
+        inode_put(inode);
+    }
+    free(inos);
+    if (n > 0) {
+        times->is_following = true;
+    }
+    return n > 0;
+}
+
+static void follow(struct atime_writer *times,
+                   struct inode *inode,
+                   const Gabion__Attr *attr,
+                   struct file_access access)
+{
+    if (inode_use_note_read(inode, access.offset, access.size, access.counts)) {
+        favour(times, inode, attr);
+    }
+}
+
+void atime_writer_follow(struct atime_writer *times,
+                         struct inode *inode,
+                         struct file_access access)
+{
+    if (times == NULL || !policy_has_tiers(policy_of_file(inode))) {
+        return;
+    }
+    const Gabion__Attr attr = inode_last_attr(inode);
+
+    access.counts = access.counts && (attr.file_flags & FILE_FLAG_NOATIME) == 0;
+    follow(times, inode, &attr, access);
+    if (!atomic_exchange(&times->is_following, true)) {
+        LOCK_GUARD(&times->lock);
+        if (start_locked(times) == 0) {
+            worker_wake(&times->worker);
+        }
+    }
 }
 
 void atime_writer_record_use(struct atime_writer *times,
                              struct inode *inode,
-                             uint32_t policy)
+                             const Gabion__Attr *attr,
+                             struct file_access access)
 {
-    if (times != NULL && policy_has_tiers(policy)) {
-        (void)record(times, inode, policy);
+    if (times != NULL && policy_has_tiers(attr->policy)) {
+        (void)record(times, inode, attr->policy, times->config.is_strict);
+        follow(times, inode, attr, access);
     }
 }
 
@@ -257,6 +440,7 @@ int atime_writer_new(const struct atime_writer_config *config,
         return -ENOMEM;
     }
     times->config = *config;
+    times->saved_ms = clock_mono_ms();
     (void)pthread_mutex_init(&times->lock, NULL);
     rc = config->tiers_only ? 0 : start_locked(times);
     if (rc != 0) {
@@ -271,6 +455,7 @@ void atime_writer_wake(struct atime_writer *times)
 {
     if (times != NULL) {
         LOCK_GUARD(&times->lock);
+        times->is_urgent = true;
         if (times->is_started) {
             worker_wake(&times->worker);
         }
@@ -283,7 +468,7 @@ void atime_writer_free(struct atime_writer *times)
         return;
     }
     worker_stop(&times->worker);
-    (void)save_all(times);
+    save_all(times);
     (void)pthread_mutex_destroy(&times->lock);
     free(times);
 }

@@ -8,8 +8,10 @@
  * cache, so opening a file that has cached pages counts as a read.
  *
  * The access time keeps a file with tiers hot. Reads of such a file therefore
- * count at least four times in its period, and even with `tiers_only`.
- * Thread-safe. */
+ * count at least four times in its period, and even with `tiers_only`. While
+ * its hot tier is full, a file that is open or often read (inode_use.h) gets a
+ * new time every few seconds. Otherwise a file in use is sent back to that
+ * tier. Thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -22,10 +24,22 @@
 
 struct atime_writer;
 
+/* The state of the hot tier of a policy, for a file. */
+enum hot_tier_state {
+    HOT_TIER_HAS_ROOM,
+    HOT_TIER_TOO_SMALL, /* or it has failed, or its room is not known */
+    HOT_TIER_FULL,
+};
+
 struct atime_writer_config {
     struct meta_client *meta; /* borrowed, like all pointers here */
     struct session *session;
     struct inode_table *inodes;
+    /* With a `size` of 0, only HOT_TIER_FULL matters, and it must not block. */
+    enum hot_tier_state (*examine_tier)(void *context,
+                                        uint32_t policy,
+                                        uint64_t size);
+    void *context;
     bool is_strict;      /* every read updates the access time */
     bool tiers_only;     /* noatime */
     bool no_directories; /* do not update directories */
@@ -43,11 +57,23 @@ void atime_writer_free(struct atime_writer *times);
  * `times` is NULL, access times are not updated. */
 bool atime_writer_record(struct atime_writer *times, struct inode *inode);
 
-/* As atime_writer_record(), for a file whose attributes the inode may not have.
- */
+/* A read of a regular file, or an open as a read of no bytes. */
+struct file_access {
+    uint64_t offset TRANSIENT, size TRANSIENT;
+    bool counts TRANSIENT; /* it is not to leave the access time alone */
+};
+
+/* Follow the use of a file, if it has tiers. */
+void atime_writer_follow(struct atime_writer *times,
+                         struct inode *inode,
+                         struct file_access access);
+
+/* Record and follow a read of a file with tiers, whose attributes the inode may
+ * not have. */
 void atime_writer_record_use(struct atime_writer *times,
                              struct inode *inode,
-                             uint32_t policy);
+                             const Gabion__Attr *attr,
+                             struct file_access access);
 
 /* Start to send the unsaved access times. NULL is allowed. */
 void atime_writer_wake(struct atime_writer *times);

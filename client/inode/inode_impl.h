@@ -40,6 +40,18 @@ struct inode_stores {
     bool has_new_times HINT;
 };
 
+/* See inode_use.h. The times are seconds; 0: never. */
+struct inode_use {
+    uint64_t end HINT;      /* of the last read */
+    uint32_t passed_s HINT; /* when it was opened, or read further */
+    uint32_t visited_s HINT;
+    uint32_t returned_s HINT; /* see inode_use_claim_return() */
+    /* Its policy and its size if it is to return: see atime_writer.c. */
+    uint32_t return_policy HINT, return_mib HINT;
+    uint8_t era HINT; /* likewise */
+    uint8_t n_visits HINT;
+};
+
 /* The state of a file in the kernel's page cache: see inode_pages.h. */
 struct inode_pages {
     LIST_ENTRY(inode) watched_link;         /* if is_watched */
@@ -187,6 +199,7 @@ struct inode {
     bool has_all_xattrs CACHED; /* `xattrs` is complete: see inode_xattr.c */
     bool is_read_unsaved TRANSIENT; /* read_ns has not been taken yet */
     int64_t read_ns TRANSIENT;      /* see atime_writer.c */
+    struct inode_use use HINT;
     /* Among unconfirmed orphans, from 1; 0: none. */
     uint64_t unconfirmed_number HINT;
     int64_t edited_ns HINT; /* see struct inode_info */

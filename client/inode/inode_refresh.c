@@ -34,6 +34,7 @@
 #include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/object/policy.h"
 #include "common/thread/worker.h"
 
 #include "client/inode/inode_pages.h"
@@ -135,6 +136,24 @@ size_t inode_pages_list_doubtful(const struct inode *except,
         if (inode != except &&
             (!inode_pages_are_valid_locked(inode) ||
              !is_leased_locked(inode)) &&
+            ARRAY_GROW(ret_inos, n) == 0) {
+            (*ret_inos)[n++] = inode->ino;
+        }
+    }
+    return n;
+}
+
+size_t inode_pages_list_tiered(struct inode_table *table, uint64_t **ret_inos)
+{
+    LOCK_GUARD(&table->lock);
+    const struct pages_worker *worker = running_locked(table);
+    struct inode *inode = worker != NULL ? LIST_FIRST(&worker->watched) : NULL;
+    size_t n = 0;
+
+    *ret_inos = NULL;
+    for (; inode != NULL; inode = LIST_NEXT(inode, pages.watched_link)) {
+        if (inode->n_open > 0 && S_ISREG(inode->attr.mode) &&
+            policy_has_tiers(inode->attr.policy) &&
             ARRAY_GROW(ret_inos, n) == 0) {
             (*ret_inos)[n++] = inode->ino;
         }

@@ -17,6 +17,7 @@ client_sources += files(
   'inode_size.c',
   'inode_state.c',
   'inode_stores.c',
+  'inode_use.c',
   'inode_xattr.c',
   'layout_cache.c',
   'lease_renewer.c',

@@ -248,8 +248,12 @@ int fs_reader_read(struct fs_reader *reader,
         return -EINVAL;
     }
     if (reader->inode != NULL) {
-        atime_writer_record_use(reader->client->atimes, reader->inode,
-                                reader->info.policy);
+        Gabion__Attr attr = GABION__ATTR__INIT;
+
+        attr.policy = reader->info.policy;
+        attr.size = reader->info.size;
+        atime_writer_record_use(reader->client->atimes, reader->inode, &attr,
+                                (struct file_access){ offset, size, true });
     }
     for (size_t done = 0; rc == 0 && done < size;) {
         size_t n = size - done;

@@ -46,6 +46,7 @@ static int decode_nodes(const Gabion__ClusterMap *message,
         node->disk_class = from->disk_class;
         node->class_source = from->class_source;
         node->has_fast_metadata = from->fast_metadata;
+        node->is_crowded = from->is_crowded;
         node->maintenance_until_ms = from->maintenance_until_ms;
         node->address = strdup(from->address);
         if (node->address == NULL) {
@@ -343,6 +344,7 @@ static int encode_nodes(const struct cluster_map *map,
         node->disk_class = map->nodes[i].disk_class;
         node->class_source = map->nodes[i].class_source;
         node->fast_metadata = map->nodes[i].has_fast_metadata;
+        node->is_crowded = map->nodes[i].is_crowded;
         node->maintenance_until_ms = map->nodes[i].maintenance_until_ms;
         node->address = address;
         message->node[message->n_node++] = node;

@@ -32,6 +32,7 @@ struct cluster_node {
     bool is_dead;           /* declared dead, until it announces itself */
     bool is_draining;       /* serves its data, receives no new data */
     bool has_fast_metadata; /* on a separate SSD */
+    bool is_crowded;        /* see Node in cluster.proto */
     uint64_t incarnation;   /* of its data directory; 0: not known yet */
     uint64_t joined_ms; /* join tokens created up to this time are invalid */
     /* id of the join attempt that used the last token; 0: none */

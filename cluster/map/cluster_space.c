@@ -291,6 +291,10 @@ static void take_reply(struct rpc_call *call)
     space->total = reply->total;
     space->available = reply->available;
     space->stored = reply->block_bytes;
+    space->metadata_total = reply->metadata_total;
+    space->metadata_available = reply->metadata_filesystem == reply->filesystem
+                                    ? reply->available
+                                    : reply->metadata_available;
     space->detected_class = reply->disk_class % DISK_CLASSES;
     space->has_fast_metadata = reply->fast_metadata;
 }

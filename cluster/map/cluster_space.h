@@ -21,11 +21,14 @@
 /* The space of a node that receives new blocks. */
 struct node_space {
     uint32_t node;
-    bool is_known;           /* the node has replied at least once */
-    uint64_t filesystem;     /* equal for nodes that share one */
-    uint64_t total;          /* size of the filesystem, in bytes */
-    uint64_t available;      /* bytes still usable on the filesystem */
-    uint64_t stored;         /* bytes of the node's blocks */
+    bool is_known;       /* the node has replied at least once */
+    uint64_t filesystem; /* equal for nodes that share one */
+    uint64_t total;      /* size of the filesystem, in bytes */
+    uint64_t available;  /* bytes still usable on the filesystem */
+    uint64_t stored;     /* bytes of the node's blocks */
+    /* Of the disk with the metadata, without the reserve if it has the blocks
+     * too. 0: not reported. */
+    uint64_t metadata_total, metadata_available;
     uint32_t detected_class; /* the map has the class that counts */
     bool has_fast_metadata;
 };

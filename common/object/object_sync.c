@@ -418,7 +418,8 @@ static int store_again(struct object_writer *writer)
                                       .k = policy->k,
                                       .m = policy->m,
                                       .unit = object_writer_unit(writer),
-                                      .may_be_deleted = true };
+                                      .may_be_deleted = true,
+                                      .is_uncommitted = true };
     uint64_t capacity = (uint64_t)policy->k * policy->unit;
     int rc = 0;
 

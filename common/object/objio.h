@@ -55,9 +55,11 @@ struct object_info {
     uint32_t missing; /* bit i: block i of some stripe could not be stored */
     uint64_t layout;  /* of a new object: object_writer_layout(); else 0 */
     /* The object may have been deleted. A read fails with -EIO once more than m
-     * blocks are missing from their assigned nodes, or if one is and none has
-     * been found, even if other nodes that might have them are unreachable. */
+     * blocks are missing from their assigned nodes, or if one is and it would
+     * have to wait for unreachable nodes. */
     bool may_be_deleted;
+    /* No shard knows of it. The read then waits if it has found any block. */
+    bool is_uncommitted;
     bool as_stored; /* do not decrypt; not for compressed objects */
     bool is_narrow; /* its policy had objio_policy.is_narrow */
 };

@@ -410,12 +410,15 @@ static void fetch_for_rebuild(struct stripe_read *read, int64_t now_ms)
     }
 }
 
-/* No node that can be reached has a block. The others could still have k, if m
- * is as large, but the caller can find out sooner whether the object exists. */
+/* A block is missing, and the read would have to wait for a node. The caller
+ * can find out sooner whether the object exists. Blocks that have arrived prove
+ * nothing, because the deletion may have come since. */
 static bool seems_deleted(const struct stripe_read *read)
 {
-    return read->context->object->may_be_deleted && read->absent != 0 &&
-           (read->have | read->delivered | read->running) == 0;
+    const struct object_info *object = read->context->object;
+
+    return object->may_be_deleted && read->absent != 0 && read->running == 0 &&
+           (!object->is_uncommitted || (read->have | read->delivered) == 0);
 }
 
 /* Whether fewer than k blocks can still be found. */

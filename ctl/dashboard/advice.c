@@ -236,7 +236,8 @@ static void advise_host(struct advice *advice,
                 "systemctl start " UNIT "%s%s%s",
                 node_set_choose(down, "", "{"), list_ids(down, ",").text,
                 node_set_choose(down, "", "}"));
-    if (is_up || down->n == 1) {
+    if ((is_up || down->n == 1) &&
+        status_disks_count_stopped_shards(&sample->status) == 0) {
         add_command(advice, "if it has a new, empty disk",
                     "gabion disk replace %" PRIu32, down->ids[0]);
     }
@@ -248,18 +249,24 @@ static void advise_disk(struct advice *advice,
 {
     const struct sample *sample = advice->sample;
     const struct cluster_status *status = &sample->status;
+    const struct disk_remedies remedies = status_disks_find_remedies(status);
 
     add_problem(advice,
                 status->health == HEALTH_AT_RISK ? SEVERITY_CRITICAL
                                                  : SEVERITY_WARNING,
                 "the disk %s%sof node %" PRIu32 " is down", disk->path.text,
                 disk->path.text[0] != '\0' ? " " : "", status->nodes[index].id);
-    set_action(advice, "mount the disk again, or replace it. %s",
+    set_action(advice, "%s. %s",
+               disk->reason.text[0] != '\0' ? disk->reason.text
+                                            : "mount the disk again",
                describe_outlook(sample, &sample->nodes[index]).text);
     add_server_log(advice);
-    add_command(advice, "after mounting an empty disk in its place",
-                "gabion disk replace %s", disk->name.text);
-    if (status_disks_is_pair(status->map) && status->shards[0].leader == NULL) {
+    if (remedies.can_replace) {
+        add_command(advice, "after mounting an empty disk in its place",
+                    "gabion disk replace %s%s", disk->name.text,
+                    remedies.replace_option);
+    }
+    if (remedies.can_detach) {
         add_command(advice, "to continue on one disk until then",
                     "gabion disk detach %s", disk->name.text);
     }

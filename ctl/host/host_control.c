@@ -82,6 +82,12 @@ int host_control_listen(const char *dir)
     return open_socket(dir, true);
 }
 
+static bool is_known(uint32_t change)
+{
+    change &= ~(HOST_FORCED | HOST_FOR_SPACE);
+    return change >= HOST_ADD && change <= HOST_DETACH;
+}
+
 int host_control_accept(int listener, struct host_request *ret_request)
 {
     struct pollfd peer = { accept4(listener, NULL, NULL, SOCK_CLOEXEC), POLLIN,
@@ -94,7 +100,7 @@ int host_control_accept(int listener, struct host_request *ret_request)
     if (poll(&peer, 1, REQUEST_MS) != 1 || peer.revents != POLLIN ||
         recv(peer.fd, ret_request, sizeof *ret_request, MSG_TRUNC) !=
             sizeof *ret_request ||
-        ret_request->change < HOST_ADD || ret_request->change > HOST_DETACH) {
+        !is_known(ret_request->change)) {
         host_control_reply(
             peer.fd, -EPROTO,
             &(struct errmsg){

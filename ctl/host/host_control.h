@@ -14,9 +14,19 @@ enum host_change {
     HOST_DETACH
 };
 
+#define HOST_CHANGE_MASK 0xffu
+
+/* Flags, which a server of release 0.5.0 refuses. */
+#define HOST_FORCED    0x100u /* give up a disk that may have the only copies */
+#define HOST_FOR_SPACE 0x200u /* a second disk becomes no mirror */
+
+/* In the directory of a new disk: what the command has copied of the working
+ * disk that it replaces (host_copy.h). The server completes that. */
+#define HOST_INCOMING "incoming"
+
 /* The paths are canonical, or empty. */
 struct host_request {
-    uint32_t change; /* enum host_change */
+    uint32_t change; /* enum host_change, and flags */
     /* The old disk. If neither names a node, it is the only missing one. */
     uint32_t node;
     char old_path[PATH_MAX];

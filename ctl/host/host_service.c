@@ -144,6 +144,11 @@ static int systemctl(const char *verb,
     return rc;
 }
 
+int host_service_stop(uint32_t node, struct errmsg *msg)
+{
+    return systemctl("stop", node, 1, msg);
+}
+
 int host_service_start(uint32_t first, uint32_t n, struct errmsg *msg)
 {
     int rc = systemctl("daemon-reload", 0, 0, msg);

@@ -33,6 +33,9 @@ MUST_CHECK int host_service_start(uint32_t first,
                                   uint32_t n,
                                   struct errmsg *msg);
 
+/* Errors: those of host_service_start() */
+MUST_CHECK int host_service_stop(uint32_t node, struct errmsg *msg);
+
 /* Print `systemctl VERB` for these services, as an indented line. */
 void host_service_print_command(const char *verb,
                                 uint32_t first,

@@ -63,6 +63,14 @@ static void relay_line(const struct children *children, struct child *child)
                strstr(line, child->down_text) != NULL) {
         child->is_down = true;
     }
+    if (!is_routine && strstr(line, "Z warn ") == NULL &&
+        strstr(line, "Z info ") == NULL) {
+        const char *text = strstr(line, "Z error ");
+
+        child->n_errors++;
+        errmsg_set(&child->last_error, "%s",
+                   text != NULL ? text + strlen("Z error ") : line);
+    }
     if (children->is_verbose || !is_routine) {
         (void)fprintf(stderr, "[%s] %s\n", child->name, line);
     }

@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "common/err.h"
 #include "ctl/host/host_disks.h"
 
 #define CHILDREN_MAX (2 * HOST_DISKS_MAX + 8)
@@ -31,7 +32,9 @@ struct child {
     bool is_down;  /* it has ended or printed `down_text` since it was ready */
     bool is_restarting; /* children_restart() has requested its end */
     unsigned n_ends;
-    int output;       /* owned; -1: closed */
+    unsigned n_errors;        /* lines that report one */
+    struct errmsg last_error; /* the last line that reports one; or "" */
+    int output;               /* owned; -1: closed */
     int64_t start_ms; /* of the current or the next run; INT64_MAX: none */
     int64_t pause_ms; /* before the last restart */
     size_t line_size;

@@ -11,7 +11,9 @@
 #include "ctl/notify/notify.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_changes.h"
+#include "ctl/server/server_chores.h"
 #include "ctl/server/server_https.h"
+#include "ctl/server/server_pair.h"
 #include "ctl/server/server_programs.h"
 #include "ctl/server/server_state.h"
 #include "ctl/server/server_welcome.h"
@@ -23,6 +25,8 @@ struct server {
     struct server_nodes nodes;
     struct child gateway, dashboard, notifier;
     struct server_https https;
+    struct server_pair pair;
+    struct server_chores chores;
     int control;       /* owned: see host_control.h; or negative */
     bool has_terminal; /* whose hangup ends the server */
     int64_t late_ms;   /* when the start is late; INT64_MAX: it is over */
@@ -42,6 +46,9 @@ static void handle_request(struct server *server)
         int rc = server_changes_apply(&server->nodes, &request, &msg);
 
         (void)fprintf(stderr, "gabion disk: %s\n", msg.text);
+        if (rc == 0 && (request.change & HOST_CHANGE_MASK) == HOST_DETACH) {
+            server_pair_note_detached(&server->pair, &server->nodes);
+        }
         host_control_reply(connection, rc, &msg);
     }
 }
@@ -56,6 +63,7 @@ static void handle_hangup(struct server *server)
         return;
     }
     server_state_publish(&server->nodes.disks);
+    server->nodes.hold_until_ms = 0;
     server_nodes_retry(&server->nodes);
     if (gateway->pid > 0 && gateway->is_ready && !gateway->is_down) {
         (void)kill(gateway->pid, SIGHUP);
@@ -92,6 +100,8 @@ static int step(struct server *server)
         end_start(server);
     }
     handle_request(server);
+    server_pair_follow(&server->pair, &server->nodes);
+    server_chores_follow(&server->chores, &server->nodes);
     return 0;
 }
 
@@ -243,6 +253,7 @@ static int serve(struct server *server, struct errmsg *msg)
     if (server->control >= 0) {
         (void)close(server->control);
     }
+    children_abandon(&server->nodes.children, &server->chores.child);
     /* They need the nodes until they have ended. */
     children_stop(&server->nodes.children, services,
                   sizeof services / sizeof(struct child *));

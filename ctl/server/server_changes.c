@@ -4,16 +4,17 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/fd_io.h"
+#include "ctl/host/host_copy.h"
 #include "ctl/host/host_mounts.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_history.h"
 #include "ctl/server/server_serial.h"
 #include "ctl/server/server_state.h"
+#include "ctl/server/server_successor.h"
 
 #define WAIT_MS 120000
 
@@ -39,22 +40,14 @@ static int run_task(struct server_nodes *nodes,
 
 /* ------------------------------------------------------------ the new disk */
 
-static bool is_on_root(const struct server_disk *disk)
-{
-    struct stat root;
-    struct stat own;
-
-    return stat("/", &root) == 0 && stat(disk->path, &own) == 0 &&
-           root.st_dev == own.st_dev;
-}
-
 static int check_mounted(const struct server_disks *disks,
                          const struct server_disk *disk,
                          struct errmsg *msg)
 {
     for (size_t i = 0; i < disks->n; i++) {
-        if (!is_on_root(disk) || (disks->list[i].state == DISK_ACTIVE &&
-                                  is_on_root(&disks->list[i]))) {
+        if (!server_files_is_on_root(disk->path) ||
+            (disks->list[i].state == DISK_ACTIVE &&
+             server_files_is_on_root(disks->list[i].path))) {
             return 0;
         }
     }
@@ -142,8 +135,15 @@ static int fill(struct server_nodes *nodes,
     struct server_disks *disks = &nodes->disks;
     const char *address =
         arena_printf(&disks->arena, "%s:%u", disks->host, plan->port);
-    int rc = server_serial_assign(disks, disk, plan->node, msg);
+    int rc = host_copy_remove(server_successor_copy(disks, disk), msg);
 
+    if (rc == 0) {
+        rc = server_files_remove(
+            server_files_path(disks, disk->path, SERVER_HISTORY), msg);
+    }
+    if (rc == 0) {
+        rc = server_serial_assign(disks, disk, plan->node, msg);
+    }
     if (rc == 0) {
         server_state_expect(disks, disk, plan->node);
         rc = server_disks_assign(disks, disk, plan->node, address, msg);
@@ -153,30 +153,48 @@ static int fill(struct server_nodes *nodes,
 
 /* ------------------------------------------------------------ the old disk */
 
-static int take_over(struct server_nodes *nodes,
-                     uint32_t survivor,
-                     struct errmsg *msg)
+/* Stop a running node, and make its disk OPEN. */
+static int reopen(struct server_nodes *nodes,
+                  uint32_t node,
+                  struct server_disk **ret_disk,
+                  struct errmsg *msg)
 {
-    struct server_disk *disk = server_disks_find(&nodes->disks, survivor);
-    struct errmsg why = { "" };
-    int decided;
+    struct server_disk *disk = server_disks_find(&nodes->disks, node);
     int rc;
 
     if (disk == NULL || disk->state != DISK_ACTIVE) {
         errmsg_set(msg, "node %" PRIu32 " is down too: bring it back first",
-                   survivor);
+                   node);
         return -EBUSY;
     }
     server_nodes_stop(nodes, disk);
     rc = server_disks_scan(&nodes->disks, disk, msg);
-    if (rc == 0 && disk->node != survivor) {
+    if (rc == 0 && disk->node != node) {
         server_disks_release(&nodes->disks, disk);
         rc = server_files_describe(-ENODEV, disk->path, msg);
     }
+    *ret_disk = disk;
+    return rc;
+}
+
+static int take_over(struct server_nodes *nodes,
+                     const struct server_task *plan,
+                     struct errmsg *msg)
+{
+    struct server_disk *disk;
+    struct errmsg why = { "" };
+    int decided;
+    int rc;
+
+    if (plan->survivor == 0 || plan->has_taken_over) {
+        return 0;
+    }
+    rc = reopen(nodes, plan->survivor, &disk, msg);
     if (rc != 0) {
         return rc;
     }
-    decided = server_history_begin_takeover(&nodes->disks, disk, msg);
+    decided = server_history_begin_takeover(
+        &nodes->disks, disk, plan->kind == TASK_FIND_PARTNER, msg);
     /* After a refusal the node runs as before. */
     rc = activate(nodes, disk, decided == 0 ? msg : &why);
     return decided != 0 ? decided : rc;
@@ -196,37 +214,211 @@ static void disown(struct server_disks *disks, const struct server_disk *old)
     }
 }
 
-/* `new` is NULL to detach the old disk. */
+/* Stop the node of `plan`, and let the other one of a pair do without it. */
 static int give_up(struct server_nodes *nodes,
                    const struct server_task *plan,
-                   struct server_disk *new,
                    struct errmsg *msg)
 {
     struct server_disk *old = server_disks_find(&nodes->disks, plan->node);
-    struct server_disk before = { .state = DISK_ABSENT };
-    int rc = 0;
 
     assert(plan->survivor != plan->node);
-    if (new == NULL && (plan->survivor == 0 || plan->is_working)) {
+    if (old != NULL) {
+        server_nodes_stop(nodes, old);
+    }
+    return take_over(nodes, plan, msg);
+}
+
+/* ------------------------------------------------------------- the changes */
+
+/* Each of these describes its success in `msg`. */
+
+static int add(struct server_nodes *nodes,
+               struct server_disk *new,
+               bool is_for_space,
+               struct errmsg *msg)
+{
+    struct server_task plan = { .kind = TASK_ADD };
+    int rc = run_task(nodes, &plan, msg);
+    bool mirrors = plan.is_single && !is_for_space;
+
+    if (rc == 0 && plan.is_single) {
+        rc = server_tasks_wish_mirror(&nodes->disks, mirrors, msg);
+    }
+    if (rc == 0) {
+        rc = fill(nodes, new, &plan, msg);
+    }
+    if (rc == 0) {
+        plan.kind = mirrors ? TASK_MIRROR : TASK_AWAIT;
+        rc = run_task(nodes, &plan, msg);
+    }
+    if (rc == 0) {
+        errmsg_set(msg, "%s is now node %" PRIu32 ". %s", new->path, plan.node,
+                   mirrors ? "Both disks get a copy of all data, and the "
+                             "server survives the loss of "
+                             "either once 'gabion status' is healthy."
+                           : "'gabion repair' waits until it has its data.");
+    }
+    return rc;
+}
+
+/* `plan` has been checked. */
+static int detach(struct server_nodes *nodes,
+                  struct server_task *plan,
+                  struct errmsg *msg)
+{
+    int rc;
+
+    if (plan->survivor == 0 || plan->is_working) {
         errmsg_set(msg, "only a failed disk of a server with two needs to be "
                         "detached: see 'gabion status'");
         return -EINVAL;
     }
-    if (old != NULL) {
-        before = *old;
-        server_nodes_stop(nodes, old);
+    rc = give_up(nodes, plan, msg);
+    if (rc == 0) {
+        plan->kind = TASK_DECLARE_DEAD;
+        rc = run_task(nodes, plan, msg);
     }
-    if (plan->survivor != 0) {
-        rc = take_over(nodes, plan->survivor, msg);
+    if (rc == 0) {
+        errmsg_set(
+            msg, "The server continues without node %" PRIu32 ". %s",
+            plan->node,
+            plan->lacks_data
+                ? "Some files are missing on the remaining disk, and cannot be "
+                  "read until "
+                  "the other is back: keep it. 'gabion fsck' lists them."
+            : plan->is_checked
+                ? "All data has one copy until its disk is back or replaced."
+                : "'gabion status' will show whether the remaining disk has "
+                  "all files.");
     }
-    if (rc != 0 || new == NULL) {
+    return rc;
+}
+
+/* server_step_fn, while the only node may be stopped */
+static int step_copying(struct server_nodes *nodes, void *context)
+{
+    (void)context;
+    return server_nodes_poll(nodes);
+}
+
+/* The old disk stays the node's until its successor is complete. */
+static int hand_over(struct server_nodes *nodes,
+                     struct server_task *plan,
+                     struct server_disk *new,
+                     struct errmsg *msg)
+{
+    struct server_disks *disks = &nodes->disks;
+    struct server_disk *old;
+    struct server_disk before;
+    int rc = reopen(nodes, plan->node, &old, msg);
+
+    if (rc != 0) {
         return rc;
     }
-    rc = fill(nodes, new, plan, msg);
+    before = *old;
+    plan->kind = TASK_COPY;
+    plan->successor = (size_t)(new - disks->list);
+    rc = server_nodes_run_task(nodes, plan, step_copying, NULL, msg);
+    /* The arrival of another disk admits every OPEN one. */
+    if (rc == 0 && old->state != DISK_OPEN) {
+        errmsg_set(msg,
+                   "the disks have changed meanwhile: run the command again");
+        rc = -EAGAIN;
+    }
+    if (rc == 0) {
+        rc = server_successor_switch(
+            disks, old, new,
+            arena_printf(&disks->arena, "%s:%u", disks->host, plan->port), msg);
+    }
+    if (rc != 0) {
+        (void)activate(nodes, old, &(struct errmsg){ "" });
+        return rc;
+    }
+    disown(disks, &before);
+    rc = server_disks_scan(disks, new, msg);
+    plan->kind = TASK_MEASURE;
+    return rc == 0 ? activate(nodes, new, msg) : rc;
+}
+
+/* The node starts on an empty disk, and the cluster rebuilds its data. */
+static int rebuild(struct server_nodes *nodes,
+                   struct server_task *plan,
+                   struct server_disk *new,
+                   bool is_forced,
+                   struct errmsg *msg)
+{
+    struct server_disk *old = server_disks_find(&nodes->disks, plan->node);
+    const struct server_disk before =
+        old != NULL ? *old : (struct server_disk){ .state = DISK_ABSENT };
+    int rc = give_up(nodes, plan, msg);
+
+    if (rc == 0 && before.state != DISK_ACTIVE && !is_forced) {
+        if (old != NULL) {
+            old->is_refused = true;
+            old->refusal = "it is being replaced";
+        }
+        plan->kind = TASK_CHECK_LOSS;
+        rc = run_task(nodes, plan, msg);
+        server_nodes_retry(nodes);
+    }
+    if (rc == 0 && server_disks_find(&nodes->disks, plan->node) != NULL) {
+        errmsg_set(
+            msg, "the old disk has come back meanwhile: run the command again");
+        rc = -EAGAIN;
+    }
+    if (rc == 0) {
+        rc = fill(nodes, new, plan, msg);
+    }
     if (rc == 0 && before.state == DISK_ACTIVE) {
         disown(&nodes->disks, &before);
     }
+    plan->kind = TASK_AWAIT;
     return rc;
+}
+
+static int replace(struct server_nodes *nodes,
+                   uint32_t node,
+                   struct server_disk *new,
+                   bool is_forced,
+                   struct errmsg *msg)
+{
+    struct server_disks *disks = &nodes->disks;
+    const struct server_disk *old =
+        node != 0 ? server_disks_find(disks, node) : NULL;
+    bool copies = old != NULL && old->state == DISK_ACTIVE &&
+                  host_copy_exists(server_successor_copy(disks, new));
+    struct server_task plan = { .kind = TASK_GIVE_UP,
+                                .node = node,
+                                .keeps_blocks = copies };
+    int rc = run_task(nodes, &plan, msg);
+
+    if (rc == 0) {
+        rc = copies ? hand_over(nodes, &plan, new, msg)
+                    : rebuild(nodes, &plan, new, is_forced, msg);
+    }
+    if (rc == 0) {
+        rc = run_task(nodes, &plan, msg);
+    }
+    if (rc == 0) {
+        errmsg_set(
+            msg, "%s is now node %" PRIu32 ". %s", new->path, plan.node,
+            copies ? "It has all data of the old disk, which can be unmounted."
+                   : "'gabion repair' waits until it has its data.");
+    }
+    return rc;
+}
+
+int server_changes_continue_alone(struct server_nodes *nodes,
+                                  struct errmsg *msg)
+{
+    struct server_task plan = { .kind = TASK_FIND_PARTNER,
+                                .keeps_blocks = true };
+    int rc = run_task(nodes, &plan, msg);
+
+    if (rc == 0 && !server_state_may_survive(&nodes->disks, plan.survivor)) {
+        return -EALREADY;
+    }
+    return rc == 0 ? detach(nodes, &plan, msg) : rc;
 }
 
 /* ---------------------------------------------------------------- requests */
@@ -255,7 +447,7 @@ static int interpret(const struct server_disks *disks,
         return -ENOENT;
     }
     *ret_node = old != NULL ? old->node : request->node;
-    if (request->change == HOST_DETACH) {
+    if ((request->change & HOST_CHANGE_MASK) == HOST_DETACH) {
         *ret_path = NULL;
     } else if (request->new_path[0] != '\0') {
         *ret_path = request->new_path;
@@ -275,43 +467,30 @@ int server_changes_apply(struct server_nodes *nodes,
                          const struct host_request *request,
                          struct errmsg *msg)
 {
-    bool adds = request->change == HOST_ADD;
-    struct server_task plan = { .kind = adds ? TASK_ADD : TASK_GIVE_UP,
-                                .keeps_blocks =
-                                    request->change == HOST_DETACH };
+    struct server_task plan = { .kind = TASK_GIVE_UP, .keeps_blocks = true };
     struct server_disk *new = NULL;
     const char *path = NULL;
-    int rc = interpret(&nodes->disks, request, &plan.node, &path, msg);
+    int rc;
 
-    if (rc == 0 && path != NULL) {
+    if (server_successor_resume(&nodes->disks) != NULL) {
+        server_nodes_retry(nodes);
+    }
+    rc = interpret(&nodes->disks, request, &plan.node, &path, msg);
+    if (rc == 0 && path == NULL) {
+        rc = run_task(nodes, &plan, msg);
+        return rc == 0 ? detach(nodes, &plan, msg) : rc;
+    }
+    if (rc == 0) {
         rc = open_new(nodes, path, &new, msg);
     }
     if (rc == 0) {
-        rc = run_task(nodes, &plan, msg);
+        rc = (request->change & HOST_CHANGE_MASK) == HOST_ADD
+                 ? add(nodes, new, (request->change & HOST_FOR_SPACE) != 0, msg)
+                 : replace(nodes, plan.node, new,
+                           (request->change & HOST_FORCED) != 0, msg);
     }
-    if (rc == 0) {
-        rc = adds && new != NULL ? fill(nodes, new, &plan, msg)
-                                 : give_up(nodes, &plan, new, msg);
-    }
-    if (rc != 0) {
-        if (new != NULL) {
-            server_disks_release(&nodes->disks, new);
-        }
-        return rc;
-    }
-    plan.kind = new != NULL ? TASK_AWAIT : TASK_DECLARE_DEAD;
-    rc = run_task(nodes, &plan, msg);
-    if (rc == 0 && new != NULL) {
-        errmsg_set(msg,
-                   "%s is now node %" PRIu32
-                   ". 'gabion repair' waits until it has its data.",
-                   new->path, plan.node);
-    } else if (rc == 0) {
-        errmsg_set(msg,
-                   "The server continues without node %" PRIu32
-                   ". All data has one copy until its disk is back or "
-                   "replaced.",
-                   plan.node);
+    if (new != NULL &&new->state == DISK_OPEN) {
+        server_disks_release(&nodes->disks, new);
     }
     return rc;
 }
@@ -349,10 +528,13 @@ int server_changes_apply_options(struct server_nodes *nodes, struct errmsg *msg)
 
     for (size_t i = 0; i < options->n_dirs && rc == 0; i++) {
         const struct server_dir *dir = &options->dirs[i];
-        struct host_request request = { .change = dir->use == SERVER_ADD
-                                                      ? HOST_ADD
-                                                      : HOST_REPLACE,
-                                        .node = dir->replaced };
+        struct host_request request = {
+            .change =
+                dir->use == SERVER_ADD
+                    ? HOST_ADD | (options->policy != NULL ? HOST_FOR_SPACE : 0u)
+                    : HOST_REPLACE | HOST_FORCED,
+            .node = dir->replaced
+        };
         uint32_t node;
 
         if (dir->use == SERVER_IGNORE) {

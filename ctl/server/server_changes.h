@@ -19,3 +19,9 @@ MUST_CHECK int server_changes_apply(struct server_nodes *nodes,
  * Errors: those of server_changes_apply() */
 MUST_CHECK int server_changes_apply_options(struct server_nodes *nodes,
                                             struct errmsg *msg);
+
+/* Detach the failed one of two disks, without a command.
+ * Errors: -EALREADY there is none, or only a command may detach it; those of
+ * the command */
+MUST_CHECK int server_changes_continue_alone(struct server_nodes *nodes,
+                                             struct errmsg *msg);

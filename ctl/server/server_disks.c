@@ -18,6 +18,7 @@
 #include "ctl/server/server_history.h"
 #include "ctl/server/server_serial.h"
 #include "ctl/server/server_state.h"
+#include "ctl/server/server_successor.h"
 
 /* ---------------------------------------------------------------- the list */
 
@@ -142,6 +143,7 @@ void server_disks_release(struct server_disks *disks, struct server_disk *disk)
     }
     *disk = (struct server_disk){ .path = disk->path,
                                   .is_added = disk->is_added,
+                                  .refusal = disk->refusal,
                                   .lock = -1 };
 }
 
@@ -154,6 +156,7 @@ void server_disks_leave_out(struct server_disks *disks,
     (void)fprintf(stderr, "warning: a disk is left out: %s\n", why->text);
     server_disks_release(disks, disk);
     disk->is_refused = has_node;
+    disk->refusal = arena_strdup(&disks->arena, why->text);
 }
 
 int server_disks_scan(struct server_disks *disks,
@@ -191,24 +194,36 @@ int server_disks_scan(struct server_disks *disks,
     return rc;
 }
 
+int server_disks_furnish(struct server_disks *disks,
+                         const struct server_disk *disk,
+                         uint32_t node,
+                         const char *address,
+                         struct errmsg *msg)
+{
+    int rc = server_copies_restore(disks, disk->config, msg);
+
+    assert(disk->state == DISK_OPEN && disk->node == 0);
+    for (size_t i = 0; i < disks->n && rc == 0; i++) {
+        const struct server_disk *other = &disks->list[i];
+
+        if (other == disk ||
+            (other->node != 0 && other->state != DISK_SUSPECT)) {
+            rc = node_files_add_node(other->config, node, address, msg);
+        }
+    }
+    return rc;
+}
+
 int server_disks_assign(struct server_disks *disks,
                         struct server_disk *disk,
                         uint32_t node,
                         const char *address,
                         struct errmsg *msg)
 {
-    int rc = server_copies_restore(disks, disk->config, msg);
+    int rc = server_disks_furnish(disks, disk, node, address, msg);
 
-    assert(disk->state == DISK_OPEN && disk->node == 0);
     assert(server_disks_find(disks, node) == NULL);
     disk->node = node;
-    for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        const struct server_disk *other = &disks->list[i];
-
-        if (other->node != 0 && other->state != DISK_SUSPECT) {
-            rc = node_files_add_node(other->config, node, address, msg);
-        }
-    }
     return rc == 0 ? server_files_make_dir(server_files_data(disks, disk), msg)
                    : rc;
 }
@@ -421,6 +436,7 @@ static int scan_added(struct server_disks *disks,
 {
     const struct local_server *record = disks->record;
     size_t n_listed = disks->n;
+    struct server_disk *successor = server_successor_resume(disks);
     int rc = 0;
 
     disks->cluster = record->cluster;
@@ -430,6 +446,9 @@ static int scan_added(struct server_disks *disks,
         if (is_pending(disk) && server_serial_check(disks, disk, msg) != 0) {
             server_disks_leave_out(disks, disk, msg);
         }
+    }
+    if (successor != NULL && successor < &disks->list[n_listed]) {
+        rc = server_disks_scan(disks, successor, msg);
     }
     for (size_t i = 0; i < record->n_disks && rc == 0; i++) {
         struct server_disk *disk;

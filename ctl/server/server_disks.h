@@ -6,6 +6,7 @@
  *                  cluster's. With --dir, all disks share one directory.
  *   DIR/takeovers  see server_history.h
  *   DIR/serial     see server_serial.h
+ *   DIR/incoming/  see server_successor.h
  *
  * 1. An empty directory may be a mount point without its disk. It gets a node
  *    only while the cluster is created, or on request.
@@ -39,8 +40,9 @@ struct server_disk {
     const char *path; /* canonical */
     bool is_added;    /* as in struct local_disk */
     enum disk_state state;
-    bool is_refused; /* ABSENT, although it is readable and has a node */
-    int lock;        /* owned: the directory, under flock(2); or -1 */
+    bool is_refused;     /* ABSENT, although it is readable and has a node */
+    const char *refusal; /* why it was last left out; NULL: it has not been */
+    int lock;            /* owned: the directory, under flock(2); or -1 */
 
     /* These are zero while it is ABSENT. */
     const char *config;
@@ -95,6 +97,14 @@ MUST_CHECK int server_disks_get(struct server_disks *disks,
 MUST_CHECK int server_disks_scan(struct server_disks *disks,
                                  struct server_disk *disk,
                                  struct errmsg *msg);
+
+/* Give an empty OPEN disk the cluster's files, with `node` among them.
+ * Errors: those of the filesystem */
+MUST_CHECK int server_disks_furnish(struct server_disks *disks,
+                                    const struct server_disk *disk,
+                                    uint32_t node,
+                                    const char *address,
+                                    struct errmsg *msg);
 
 /* Give an empty OPEN disk to `node`. Errors: those of the filesystem */
 MUST_CHECK int server_disks_assign(struct server_disks *disks,

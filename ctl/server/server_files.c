@@ -13,9 +13,12 @@
 #include "common/config.h"
 #include "common/fd_io.h"
 #include "ctl/create.h"
+#include "ctl/host/host_control.h"
 
 /* What a disk gets before its node. */
-#define PREPARATIONS "@(" SERVER_CONFIG "|" SERVER_SERIAL "?(.tmp))"
+#define PREPARATIONS                                          \
+    "@(" SERVER_CONFIG "|@(" SERVER_SERIAL "|" SERVER_HISTORY \
+    ")?(.tmp)|" HOST_INCOMING ")"
 
 char *server_files_path(struct server_disks *disks,
                         const char *dir,
@@ -49,6 +52,15 @@ char *server_files_node_conf(struct arena *arena,
 bool server_files_is_missing(const char *path)
 {
     return access(path, F_OK) != 0 && errno == ENOENT;
+}
+
+bool server_files_is_on_root(const char *path)
+{
+    struct stat root;
+    struct stat own;
+
+    return stat("/", &root) == 0 && stat(path, &own) == 0 &&
+           root.st_dev == own.st_dev;
 }
 
 bool server_files_needs_creation(const char *path)

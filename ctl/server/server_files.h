@@ -8,6 +8,7 @@
 #define SERVER_CONFIG      "config"
 #define SERVER_CONF        "cluster.conf"
 #define SERVER_SERIAL      "serial"
+#define SERVER_HISTORY     "takeovers"
 #define SERVER_CREATING    "creating"
 
 char *server_files_path(struct server_disks *disks,
@@ -25,6 +26,7 @@ char *server_files_node_conf(struct arena *arena,
                              const struct server_disk *disk);
 
 bool server_files_is_missing(const char *path);
+bool server_files_is_on_root(const char *path); /* the filesystem of / */
 
 /* Whether a file is yet to be created. Removes the empty one that a crash
  * during its creation leaves. */

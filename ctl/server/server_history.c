@@ -14,7 +14,6 @@
 #include "ctl/server/server_state.h"
 #include "ctl/server/takeover.h"
 
-#define NAME      "takeovers"
 #define MARKER    "taking-over"
 #define LINE_SIZE (sizeof "0123456789abcdef 0123456789abcdef\n" - 1)
 
@@ -55,7 +54,7 @@ static int load(struct server_disks *disks,
 
 int server_history_open(struct server_disks *disks, struct errmsg *msg)
 {
-    const char *path = server_state_path(disks, NAME);
+    const char *path = server_state_path(disks, SERVER_HISTORY);
 
     disks->history = "";
     return path != NULL ? load(disks, path,
@@ -65,10 +64,20 @@ int server_history_open(struct server_disks *disks, struct errmsg *msg)
                         : 0;
 }
 
+bool server_history_is_behind(struct server_disks *disks,
+                              const struct server_disk *disk)
+{
+    const char *history;
+
+    return load(disks, server_files_path(disks, disk->path, SERVER_HISTORY), "",
+                &history, NULL) == 0 &&
+           strlen(history) < strlen(disks->history);
+}
+
 /* Make `history` the newest one. */
 static void advance(struct server_disks *disks, const char *history)
 {
-    const char *path = server_state_path(disks, NAME);
+    const char *path = server_state_path(disks, SERVER_HISTORY);
     struct errmsg why = { "" };
 
     assert(starts_with(history, disks->history)); /* P2 */
@@ -93,6 +102,7 @@ static int run_step(struct server_disks *disks,
 
 int server_history_begin_takeover(struct server_disks *disks,
                                   const struct server_disk *disk,
+                                  bool is_automatic,
                                   struct errmsg *msg)
 {
     int rc = run_step(disks, disk, "check-complete", msg);
@@ -102,6 +112,10 @@ int server_history_begin_takeover(struct server_disks *disks,
                    "%s cannot continue alone: %s. Bring the other disk back, "
                    "or save what is left with 'gabion extract'",
                    disk->path, arena_strdup(&disks->arena, msg->text));
+        return rc;
+    }
+    rc = server_state_name_survivor(disks, disk->node, msg);
+    if (rc != 0 && is_automatic) {
         return rc;
     }
     return node_files_put(server_files_path(disks, disk->path, MARKER), "",
@@ -115,8 +129,8 @@ static int put_history(struct server_disks *disks,
                        const char *history,
                        struct errmsg *msg)
 {
-    int rc = node_files_put(server_files_path(disks, disk->path, NAME), history,
-                            msg);
+    int rc = node_files_put(
+        server_files_path(disks, disk->path, SERVER_HISTORY), history, msg);
 
     assert(starts_with(history, disk->history)); /* P2 */
     if (rc == 0) {
@@ -145,7 +159,7 @@ static int refuse(struct server_disks *disks,
                   const struct server_disk *disk,
                   struct errmsg *msg)
 {
-    const char *memory = server_state_path(disks, NAME);
+    const char *memory = server_state_path(disks, SERVER_HISTORY);
 
     errmsg_set(msg,
                "%s is outdated, because the other disk has continued "
@@ -225,10 +239,10 @@ static const char *find_source(struct server_disks *disks,
     (void)takeover_find_newest(view, &index);
     if (index == disks->n) {
         *ret_newest = disks->history;
-        return server_state_path(disks, NAME);
+        return server_state_path(disks, SERVER_HISTORY);
     }
     *ret_newest = disks->list[index].history;
-    return server_files_path(disks, disks->list[index].path, NAME);
+    return server_files_path(disks, disks->list[index].path, SERVER_HISTORY);
 }
 
 /* A disk without the file counts as outdated, unless no history is known. */
@@ -261,7 +275,7 @@ static void read_disks(struct server_disks *disks,
             continue;
         }
         view = observe(disks, list);
-        if (load(disks, server_files_path(disks, disk->path, NAME),
+        if (load(disks, server_files_path(disks, disk->path, SERVER_HISTORY),
                  advise_on_damage(disks, &view), &disk->history, msg) != 0) {
             server_disks_leave_out(disks, disk, msg);
         } else {
@@ -283,7 +297,7 @@ static int report_conflict(struct server_disks *disks,
                "%s contradicts %s: each of two disks has continued "
                "without the other. Leave one out, and save its files "
                "with 'gabion extract'",
-               server_files_path(disks, disk->path, NAME),
+               server_files_path(disks, disk->path, SERVER_HISTORY),
                source != NULL ? source : "the running disks");
     return -EEXIST;
 }

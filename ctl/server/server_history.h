@@ -18,11 +18,17 @@
 MUST_CHECK int server_history_open(struct server_disks *disks,
                                    struct errmsg *msg);
 
+/* Whether the disk, in any state, has a shorter history than the newest. */
+bool server_history_is_behind(struct server_disks *disks,
+                              const struct server_disk *disk);
+
 /* Decide on a takeover by an OPEN disk, which server_history_admit() performs.
+ * Only a command can decide although the machine cannot record it.
  * Errors: -ECHILD the disk may lack acknowledged changes; those of the
  * filesystem */
 MUST_CHECK int server_history_begin_takeover(struct server_disks *disks,
                                              const struct server_disk *disk,
+                                             bool is_automatic,
                                              struct errmsg *msg);
 
 /* Give all prepared OPEN disks the newest history, or leave them out. Disks

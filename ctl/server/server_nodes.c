@@ -4,13 +4,27 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
+#include <sys/wait.h>
 
 #include "common/clock.h"
+#include "common/disk_outages.h"
+#include "ctl/host/host_copy.h"
 #include "ctl/server/server_files.h"
+#include "ctl/server/server_history.h"
 #include "ctl/server/server_programs.h"
+#include "ctl/server/server_state.h"
 
 #define PROBE_MS 2000
+
+/* A disk that the server has continued without needs new replicas. If those
+ * filled it at once, the other disk would have to take over again. */
+#define RETURN_BYTES (UINT64_C(8) << 20)
+#define EXIT_FULL    2
+
+static const char full_refusal[] =
+    "No space left on device: free some, and it returns by itself";
 
 /* ------------------------------------------------------------------- nodes */
 
@@ -106,14 +120,20 @@ bool server_nodes_have_failed(const struct server_nodes *nodes)
  * unless the disk is ABSENT. */
 static int run_probe(const struct child *child)
 {
-    const struct server_disk *disk = child->context;
+    const struct server_node *probed = child->context;
+    const struct server_disk *disk = probed->disk;
     uint32_t node;
 
-    return server_files_read_node(disk->path, &node, NULL) == 0 && node != 0 &&
-                   (disk->node == 0 || disk->node == node) &&
-                   server_files_check_data(disk->path, node, NULL) == 0
-               ? EXIT_SUCCESS
-               : EXIT_FAILURE;
+    if (server_files_read_node(disk->path, &node, NULL) != 0 || node == 0 ||
+        (disk->node != 0 && disk->node != node) ||
+        server_files_check_data(disk->path, node, NULL) != 0) {
+        return EXIT_FAILURE;
+    }
+    return disk->state == DISK_ABSENT &&
+                   server_history_is_behind(probed->disks, disk) &&
+                   !host_copy_fits(disk->path, RETURN_BYTES)
+               ? EXIT_FULL
+               : EXIT_SUCCESS;
 }
 
 void server_nodes_retry(struct server_nodes *nodes)
@@ -125,9 +145,10 @@ void server_nodes_retry(struct server_nodes *nodes)
 
 static void attach(struct server_nodes *nodes, struct server_disk *disk)
 {
+    struct server_node *node = &nodes->list[disk - nodes->disks.list];
     struct errmsg why = { "" };
 
-    assert(!is_added(&nodes->list[disk - nodes->disks.list].daemon));
+    assert(!is_added(&node->daemon));
     if (server_disks_scan(&nodes->disks, disk, &why) != 0 ||
         server_disks_activate(&nodes->disks, &why) != 0) {
         server_disks_leave_out(&nodes->disks, disk, &why);
@@ -135,6 +156,10 @@ static void attach(struct server_nodes *nodes, struct server_disk *disk)
     if (disk->state == DISK_ACTIVE) {
         (void)fprintf(stderr, "%s has arrived, with node %" PRIu32 "\n",
                       disk->path, disk->node);
+        if (node->has_failed) {
+            disk_outages_add(server_files_data(&nodes->disks, disk));
+        }
+        node->has_failed = false;
         server_nodes_retry(nodes);
     } else {
         server_disks_release(&nodes->disks, disk);
@@ -144,22 +169,53 @@ static void attach(struct server_nodes *nodes, struct server_disk *disk)
 
 static void handle_probe(struct server_nodes *nodes,
                          struct server_disk *disk,
-                         bool is_usable)
+                         int status)
 {
+    bool is_full = WIFEXITED(status) && WEXITSTATUS(status) == EXIT_FULL;
+    bool is_usable = status == 0;
+
+    disk->is_refused &= disk->refusal != full_refusal;
     if (disk->state == DISK_SUSPECT && !is_usable) {
         (void)fprintf(
             stderr,
             "warning: the disk %s of node %" PRIu32
             " has failed, and can be unmounted: see 'gabion status'\n",
             disk->path, disk->node);
+        nodes->list[disk - nodes->disks.list].has_failed = true;
         server_disks_release(&nodes->disks, disk);
         server_nodes_retry(nodes);
+    } else if (is_full) {
+        disk->refusal = full_refusal;
+        disk->is_refused = true;
     } else if (!is_usable) {
         disk->is_refused = false;
+    } else if (disk->state == DISK_ABSENT &&
+               clock_mono_ms() < nodes->hold_until_ms) {
+        disk->refusal = "it has failed repeatedly, and is kept out for a "
+                        "while: check its cable, "
+                        "and send the server SIGHUP";
+        disk->is_refused = true;
     } else if (disk->state == DISK_ABSENT && !disk->is_refused) {
         attach(nodes, disk);
     }
     server_nodes_sync(nodes);
+}
+
+/* Let `gabion status` know why a disk that can be read is out. */
+static void explain(struct server_node *node)
+{
+    const struct server_disk *disk = node->disk;
+    const char *reason =
+        disk->state == DISK_SUSPECT ? node->daemon.last_error.text
+        : disk->is_refused && disk->refusal != NULL ? disk->refusal
+                                                    : "";
+
+    if (!node->is_explained || strcmp(reason, node->reason.text) != 0) {
+        node->is_explained = true;
+        errmsg_set(&node->reason, "%s", reason);
+        server_state_explain(node->disks, disk,
+                             reason[0] != '\0' ? reason : NULL);
+    }
 }
 
 static void follow(struct server_nodes *nodes, struct server_node *node)
@@ -174,14 +230,14 @@ static void follow(struct server_nodes *nodes, struct server_node *node)
         }
     }
     if (node->probe.n_ends > 0) {
-        bool is_usable = node->probe.status == 0;
+        int status = node->probe.status;
 
         drop(nodes, &node->probe);
         node->probe_ms = clock_mono_ms() + PROBE_MS;
-        handle_probe(nodes, disk, is_usable);
+        handle_probe(nodes, disk, status);
     } else if (disk->lock < 0 && !is_added(&node->probe) &&
                clock_mono_ms() >= node->probe_ms) {
-        node->probe = (struct child){ .main = run_probe, .context = disk };
+        node->probe = (struct child){ .main = run_probe, .context = node };
         children_add(&nodes->children, &node->probe);
     }
 }
@@ -194,6 +250,11 @@ int server_nodes_poll(struct server_nodes *nodes)
     rc = children_poll(&nodes->children);
     for (size_t i = 0; i < nodes->disks.n && rc == 0; i++) {
         follow(nodes, &nodes->list[i]);
+        explain(&nodes->list[i]);
+    }
+    if (nodes->hold_until_ms != 0 && clock_mono_ms() >= nodes->hold_until_ms) {
+        nodes->hold_until_ms = 0;
+        server_nodes_retry(nodes);
     }
     return rc;
 }

@@ -12,13 +12,17 @@ struct server_node {
     struct server_disk *disk;   /* borrowed */
     struct child daemon, probe; /* zeroed while they are not added */
     int64_t probe_ms;           /* when the next probe is due */
+    bool has_failed;            /* the disk, since its node last ran */
+    bool is_explained;          /* `reason` has been recorded */
+    struct errmsg reason;       /* why it is out; "": it is not, or unknown */
 };
 
 struct server_nodes {
     struct server_disks disks;
     struct children children;
     struct server_node list[HOST_DISKS_MAX]; /* by the index of the disk */
-    unsigned n_changes; /* rises whenever a node is added or removed */
+    int64_t hold_until_ms; /* no failed disk is taken into use before */
+    unsigned n_changes;    /* rises whenever a node is added or removed */
 };
 
 /* Add and remove nodes to match the states of the disks. */

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -40,12 +41,16 @@ static uint64_t load(const char *path)
     return serial;
 }
 
-static int store(const char *path, uint64_t serial, struct errmsg *msg)
+/* `successor` is the path of a disk that is taking the node over, or "". */
+static int store(const char *path,
+                 uint64_t serial,
+                 const char *successor,
+                 struct errmsg *msg)
 {
-    char line[32];
+    char text[32 + PATH_MAX];
 
-    (void)snprintf(line, sizeof line, "%" PRIu64 "\n", serial);
-    return node_files_put(path, line, msg);
+    (void)snprintf(text, sizeof text, "%" PRIu64 "\n%s", serial, successor);
+    return node_files_put(path, text, msg);
 }
 
 static void remember(const char *memory, uint64_t serial)
@@ -53,29 +58,68 @@ static void remember(const char *memory, uint64_t serial)
     struct errmsg why = { "" };
 
     if (memory != NULL && serial > load(memory) &&
-        store(memory, serial, &why) != 0) {
+        store(memory, serial, "", &why) != 0) {
         (void)fprintf(stderr, "warning: %s\n", why.text);
     }
 }
 
 /* The time orders the disks if this machine has never seen the old one. */
+static uint64_t choose_next(const char *memory)
+{
+    uint64_t next = load(memory) + 1;
+    uint64_t now = (uint64_t)clock_real_ns();
+
+    return MAX(next, now);
+}
+
 int server_serial_assign(struct server_disks *disks,
                          const struct server_disk *disk,
                          uint32_t node,
                          struct errmsg *msg)
 {
     const char *memory = memory_path(disks, node);
-    uint64_t next = load(memory) + 1;
-    uint64_t now = (uint64_t)clock_real_ns();
-    uint64_t serial = MAX(next, now);
+    uint64_t serial = choose_next(memory);
     int rc;
 
     assert(disk->state == DISK_OPEN && disk->node == 0 && node != 0);
-    rc = store(own_path(disks, disk), serial, msg);
+    rc = store(own_path(disks, disk), serial, "", msg);
     if (rc == 0) {
         remember(memory, serial);
     }
     return rc;
+}
+
+int server_serial_hand_over(struct server_disks *disks,
+                            const struct server_disk *disk,
+                            uint32_t node,
+                            struct errmsg *msg)
+{
+    const char *memory = memory_path(disks, node);
+    uint64_t serial = choose_next(memory);
+    int rc = store(own_path(disks, disk), serial, "", msg);
+
+    assert(memory != NULL); /* the request has come through that directory */
+    return rc == 0 ? store(memory, serial, disk->path, msg) : rc;
+}
+
+const char *server_serial_find_successor(struct server_disks *disks,
+                                         uint32_t node)
+{
+    const char *memory = memory_path(disks, node);
+    FILE *file = memory != NULL ? fopen(memory, "re") : NULL;
+    char path[PATH_MAX];
+    bool has_path = file != NULL;
+
+    for (int line = 1; line <= 2 && has_path; line++) {
+        has_path = fgets(path, sizeof path, file) != NULL;
+    }
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+    return has_path && load(server_files_path(disks, path, SERVER_SERIAL)) ==
+                           load(memory)
+               ? arena_strdup(&disks->arena, path)
+               : NULL;
 }
 
 void server_serial_remember(struct server_disks *disks,

@@ -13,6 +13,18 @@ MUST_CHECK int server_serial_assign(struct server_disks *disks,
                                     uint32_t node,
                                     struct errmsg *msg);
 
+/* Likewise for a disk with a complete copy of the node. The machine must
+ * remember it, together with its path. */
+MUST_CHECK int server_serial_hand_over(struct server_disks *disks,
+                                       const struct server_disk *disk,
+                                       uint32_t node,
+                                       struct errmsg *msg);
+
+/* That path, if it has the same disk now, and that is the node's newest; or
+ * NULL. */
+const char *server_serial_find_successor(struct server_disks *disks,
+                                         uint32_t node);
+
 /* Remember the number of a disk that belongs to this cluster. */
 void server_serial_remember(struct server_disks *disks,
                             const struct server_disk *disk);

@@ -3,12 +3,14 @@
 #include <assert.h>
 #include <errno.h>
 #include <ftw.h>
+#include <inttypes.h>
 #include <stdalign.h>
 #include <string.h>
 #include <sys/inotify.h>
 #include <unistd.h>
 
 #include "cli/node_files.h"
+#include "common/fd_io.h"
 #include "ctl/host/host_mounts.h"
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
@@ -206,6 +208,66 @@ static int copy_files(struct server_disks *disks,
     return rc;
 }
 
+/* The link's target is a node's id, or ANY_SURVIVOR. A link needs no block, so
+ * it can be replaced on a full filesystem. */
+#define SURVIVOR     "survivor"
+#define ANY_SURVIVOR "either"
+
+static bool has_survivor(struct server_disks *disks, const char *name)
+{
+    const char *path = server_state_path(disks, SURVIVOR);
+    char target[16] = "";
+
+    return path != NULL && readlink(path, target, sizeof target - 1) > 0 &&
+           strcmp(target, name) == 0;
+}
+
+static int put_survivor(struct server_disks *disks,
+                        const char *name,
+                        struct errmsg *msg)
+{
+    const char *path = server_state_path(disks, SURVIVOR);
+    int rc;
+
+    if (path == NULL) {
+        return server_files_describe(-EACCES, SURVIVOR, msg);
+    }
+    rc = has_survivor(disks, name) ? 0 : put_link(disks, name, path, msg);
+    return rc == 0 ? server_files_describe(fd_sync_parent(path), path, msg)
+                   : rc;
+}
+
+int server_state_name_survivor(struct server_disks *disks,
+                               uint32_t node,
+                               struct errmsg *msg)
+{
+    return put_survivor(disks, arena_printf(&disks->arena, "%" PRIu32, node),
+                        msg);
+}
+
+bool server_state_may_survive(struct server_disks *disks, uint32_t node)
+{
+    return has_survivor(disks, ANY_SURVIVOR) ||
+           has_survivor(disks, arena_printf(&disks->arena, "%" PRIu32, node));
+}
+
+void server_state_explain(struct server_disks *disks,
+                          const struct server_disk *disk,
+                          const char *reason)
+{
+    const struct local_disk *known =
+        local_server_disk_at(disks->record, disk->path);
+    const char *path =
+        known != NULL ? local_server_reason_path(disks->record, known->node,
+                                                 &disks->arena)
+                      : NULL;
+
+    if (path != NULL &&
+        (reason == NULL || node_files_put(path, reason, NULL) != 0)) {
+        (void)unlink(path);
+    }
+}
+
 /* Become the server that commands prefer, unless that one is running. */
 static int claim_current(struct server_disks *disks, struct errmsg *msg)
 {
@@ -299,6 +361,7 @@ void server_state_publish(struct server_disks *disks)
 {
     const char *config = server_copies_dir(disks);
     struct errmsg why = { "" };
+    size_t n_active = 0;
 
     if (config == NULL) {
         return;
@@ -309,10 +372,14 @@ void server_state_publish(struct server_disks *disks)
     for (size_t i = 0; i < disks->n; i++) {
         if (disks->list[i].state == DISK_ACTIVE) {
             record_disk(disks, &disks->list[i], disks->list[i].node);
+            n_active++;
         }
     }
     if (disks->record_lock < 0) {
         return;
+    }
+    if (n_active > 1 && put_survivor(disks, ANY_SURVIVOR, &why) != 0) {
+        warn(&why);
     }
     if (disks->config == NULL) {
         watch_files(disks, config);

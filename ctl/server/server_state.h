@@ -30,6 +30,21 @@ void server_state_publish(struct server_disks *disks);
  */
 void server_state_follow(struct server_disks *disks);
 
+/* Whether `node` may take over without a command: the machine has seen two
+ * disks run together, and no other one has taken over since. */
+bool server_state_may_survive(struct server_disks *disks, uint32_t node);
+
+/* Durably restrict that to `node`. Errors, described in `msg`: those of the
+ * filesystem */
+MUST_CHECK int server_state_name_survivor(struct server_disks *disks,
+                                          uint32_t node,
+                                          struct errmsg *msg);
+
+/* Record for `gabion status` why the disk is out. `reason` may be NULL. */
+void server_state_explain(struct server_disks *disks,
+                          const struct server_disk *disk,
+                          const char *reason);
+
 /* Remove the disk of a node from the record. Its path counts as replaced. */
 void server_state_forget_node(struct server_disks *disks, uint32_t node);
 

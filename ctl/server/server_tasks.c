@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/admin/map_change.h"
 #include "cli/argument_values.h"
 #include "cli/node_files.h"
 #include "cluster/calls/cluster_client.h"
@@ -13,13 +14,18 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/object/policy.h"
 #include "common/thread/backoff.h"
+#include "ctl/cluster_policy.h"
+#include "ctl/host/host_copy.h"
 #include "ctl/nines.h"
 #include "ctl/node.h"
 #include "ctl/s3_user.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
+#include "ctl/server/server_successor.h"
+#include "ctl/status/change_check.h"
 #include "ctl/status/status_disks.h"
 #include "ctl/status/status_durability.h"
 
@@ -28,7 +34,12 @@
 #define PAUSE_MS  200
 #define STATUS_MS 3000
 /* After this, the task reports what it waits for, and a quorum is enough. */
-#define PATIENCE_MS 20000
+#define PATIENCE_MS    20000
+#define CHECK_MS       10000 /* for the shards to locate their blocks */
+#define STUCK_MS       2000
+#define HEALTH_PAUSE_S 5
+
+#define MIRROR_WISH "make-mirror"
 
 struct task {
     struct server_disks *disks;   /* borrowed */
@@ -69,11 +80,11 @@ static bool lacks_disk(const struct task *task, const struct cluster_node *node)
 }
 
 /* Whether the metadata does without a third node that has never started, or
- * that is dead and has lost its replicas to an added one. */
+ * that is dead or draining and has lost its replicas. */
 static bool is_bystander(const struct cluster_map *map,
                          const struct cluster_node *node)
 {
-    bool is_superseded = node->is_dead;
+    bool is_superseded = node->is_dead || node->is_draining;
 
     for (size_t i = 0; i < map->n_shards; i++) {
         is_superseded &=
@@ -146,6 +157,13 @@ static bool is_complete(const struct task *task)
         }
     }
     return map->feature_level == FEATURE_LEVEL_MAX;
+}
+
+/* condition_fn */
+static bool has_map(const struct task *task, bool is_patient)
+{
+    (void)is_patient;
+    return task->call.map->version > 1;
 }
 
 /* condition_fn */
@@ -282,6 +300,18 @@ static uint32_t find_partner(const struct task *task, uint32_t node)
     return 0;
 }
 
+static bool has_one_voter(const struct task *task)
+{
+    for (size_t i = 0; i < task->status.n_shards; i++) {
+        const struct replica_status *leader = task->status.shards[i].leader;
+
+        if (leader == NULL || leader->n_voters != 1) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* A node that still serves may have the last blocks that some stripes need. */
 static int give_up_disk(struct task *task, struct errmsg *msg)
 {
@@ -310,9 +340,12 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
     is_up = state->up || (disk != NULL && disk->state == DISK_ACTIVE);
     shared->is_working = is_up && !status_disks_blocks_pair(status, state);
     shared->survivor = is_pair(task) ? find_partner(task, node->id) : 0;
+    shared->has_taken_over = !is_up && has_one_voter(task);
     if ((is_pair(task) && shared->survivor == 0) ||
-        (is_up && !shared->keeps_blocks && !status_disks_is_mirrored(status) &&
-         (status->n_losable < 1 || status->redundancy == HEALTH_AT_RISK))) {
+        (is_up && !shared->keeps_blocks &&
+         change_check_foresee(status, &(struct change){ .kind = CHANGE_REBUILD,
+                                                        .node = node->id })
+             .loses_data)) {
         errmsg_set(msg,
                    "the cluster cannot do without the disk of node %" PRIu32
                    " now: wait for 'gabion repair', or add the new disk and "
@@ -321,6 +354,96 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
         return -EBUSY;
     }
     return 0;
+}
+
+/* The node that runs, but keeps the other from serving, as on a full disk; or
+ * 0. One that has lost all its metadata may be on the wrong disk, and is left
+ * to the owner. */
+static uint32_t find_stuck(const struct task *task)
+{
+    uint32_t found = 0;
+
+    for (size_t i = 0; i < task->status.map->n_nodes; i++) {
+        const struct node_status *node = &task->status.nodes[i];
+
+        if (status_disks_blocks_pair(&task->status, node)) {
+            if (found != 0 || node->is_new) {
+                return 0;
+            }
+            found = node->id;
+        }
+    }
+    return found;
+}
+
+/* A replica that restarts is back in a moment. */
+static bool stays_stuck(struct task *task, uint32_t node)
+{
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + STUCK_MS, PAUSE_MS);
+
+    while (backoff_wait(&backoff) == 0) {
+        if (!refresh(task, &(struct errmsg){ "" }) ||
+            find_stuck(task) != node) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int find_lost_partner(struct task *task, struct errmsg *msg)
+{
+    const struct cluster_map *map = task->call.map;
+    struct server_task *shared = task->shared;
+
+    if (!is_pair(task)) {
+        return -EALREADY;
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+        const struct server_disk *disk =
+            server_disks_find(task->disks, node->id);
+
+        if (!is_bystander(map, node) && node->incarnation != 0 &&
+            (disk == NULL || disk->state != DISK_ACTIVE) &&
+            !(node->is_dead && has_one_voter(task))) {
+            shared->node = node->id;
+            return give_up_disk(task, msg);
+        }
+    }
+    shared->node = find_stuck(task);
+    return shared->node != 0 && stays_stuck(task, shared->node)
+               ? give_up_disk(task, msg)
+               : -EALREADY;
+}
+
+/* Wait a little for an exact answer. Until then, status assumes the worst. */
+static void check_blocks(struct task *task)
+{
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + CHECK_MS, PAUSE_MS);
+    struct server_task *shared = task->shared;
+
+    do {
+        if (refresh(task, &(struct errmsg){ "" })) {
+            shared->is_checked = task->status.repair.n_unchecked_shards == 0;
+            shared->lacks_data = change_check_lacks_data(&task->status);
+        }
+    } while ((shared->lacks_data || !shared->is_checked) &&
+             backoff_wait(&backoff) == 0);
+}
+
+static int check_loss(struct task *task, struct errmsg *msg)
+{
+    const struct change change = { .kind = CHANGE_REBUILD,
+                                   .node = task->shared->node };
+
+    if (change_check_lacks_data(&task->status)) {
+        check_blocks(task);
+    }
+    return task->status.map != NULL
+               ? change_check_run(&task->status, &change, false, NULL, msg)
+               : await(task, has_quorum, msg);
 }
 
 /* A leader that has just started may still take the node to be up. */
@@ -336,6 +459,9 @@ static int declare_dead(struct task *task, struct errmsg *msg)
     do {
         rc = node_declare_dead(task->call.rpc, task->call.map, node, msg);
     } while (rc == -EBUSY && backoff_wait(&backoff) == 0);
+    if (rc == 0) {
+        check_blocks(task);
+    }
     return rc;
 }
 
@@ -349,6 +475,7 @@ static int add_node(struct task *task, struct errmsg *msg)
     uint16_t port = 0;
     int rc;
 
+    shared->is_single = change_check_is_single(map);
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
         uint16_t used = rpc_address_port(node->address);
@@ -371,6 +498,87 @@ static int add_node(struct task *task, struct errmsg *msg)
     shared->port = port;
     return rc == 0 ? node_add_one(task->call.rpc, map, &new, &shared->node, msg)
                    : rc;
+}
+
+static int measure_disk(struct task *task, struct errmsg *msg)
+{
+    return node_measure_again(task->call.rpc, task->call.map,
+                              task->shared->node, msg);
+}
+
+/* ------------------------------------------------------------------ mirror */
+
+int server_tasks_wish_mirror(struct server_disks *disks,
+                             bool is_wished,
+                             struct errmsg *msg)
+{
+    const char *dir = server_copies_dir(disks);
+    const char *path =
+        dir != NULL ? server_files_path(disks, dir, MIRROR_WISH) : NULL;
+
+    if (path == NULL) {
+        return server_files_describe(-ENODEV, MIRROR_WISH, msg);
+    }
+    return is_wished ? node_files_put(path, "", msg)
+                     : server_files_remove(path, msg);
+}
+
+static const char *find_mirror_wish(struct server_disks *disks)
+{
+    for (size_t i = 0; i < disks->n; i++) {
+        const struct server_disk *disk = &disks->list[i];
+        const char *path =
+            disk->state == DISK_ACTIVE
+                ? server_files_path(disks, disk->config, MIRROR_WISH)
+                : NULL;
+
+        if (path != NULL && access(path, F_OK) == 0) {
+            return path;
+        }
+    }
+    return NULL;
+}
+
+bool server_tasks_has_mirror_wish(struct server_disks *disks)
+{
+    return find_mirror_wish(disks) != NULL;
+}
+
+/* condition_fn */
+static bool can_mirror(const struct task *task, bool is_patient)
+{
+    return is_serving(task, is_patient) &&
+           change_check_count_usable(task->call.map, 0) > 1;
+}
+
+/* condition_fn */
+static bool has_redundant_default(const struct task *task, bool is_patient)
+{
+    return has_quorum(task, is_patient) && task->call.map->policy.m > 0;
+}
+
+static int make_mirror(struct task *task, struct errmsg *msg)
+{
+    const char *wish = find_mirror_wish(task->disks);
+    Gabion__SetSetting policy = GABION__SET_SETTING__INIT;
+    int rc = 0;
+
+    if (wish == NULL) {
+        return 0;
+    }
+    policy.setting = GABION__SETTING__SETTING_POLICY;
+    policy.value = policy_pack(1, 1);
+    if (task->call.map->policy.m == 0) {
+        rc = ADMINISTER(task->call.rpc, task->call.map, msg, SETTING,
+                        .setting = &policy);
+    }
+    if (rc == 0) {
+        rc = await(task, has_redundant_default, msg);
+    }
+    if (rc == 0) {
+        rc = cluster_policy_protect(&task->call, msg);
+    }
+    return rc == 0 ? server_files_remove(wish, msg) : rc;
 }
 
 /* ------------------------------------------------------------------ access */
@@ -536,7 +744,30 @@ static int finish(struct task *task, struct errmsg *msg)
 
 /* ------------------------------------------------------------- entry point */
 
-void server_tasks_run(struct server_disks *disks, struct server_task *shared)
+/* This can take days, so it asks seldom and reports nothing. */
+static int await_health(struct task *task, struct errmsg *msg)
+{
+    while (!refresh(task, msg) || task->status.redundancy != HEALTH_GOOD) {
+        (void)sleep(HEALTH_PAUSE_S);
+    }
+    return 0;
+}
+
+static int complete_copy(struct server_disks *disks, struct server_task *shared)
+{
+    const struct server_disk *old = server_disks_find(disks, shared->node);
+
+    if (old == NULL) {
+        return server_files_describe(-ENODEV, "the old disk", &shared->msg);
+    }
+    return host_copy_finish(
+        server_files_data(disks, old),
+        server_successor_copy(disks, &disks->list[shared->successor]),
+        &shared->msg);
+}
+
+static int run_on_cluster(struct server_disks *disks,
+                          struct server_task *shared)
 {
     static const struct {
         condition_fn *condition;
@@ -546,7 +777,12 @@ void server_tasks_run(struct server_disks *disks, struct server_task *shared)
         [TASK_FINISH] = { is_serving, finish },
         [TASK_ADD] = { is_serving, add_node },
         [TASK_GIVE_UP] = { can_decide, give_up_disk },
+        [TASK_FIND_PARTNER] = { has_map, find_lost_partner },
+        [TASK_CHECK_LOSS] = { has_quorum, check_loss },
         [TASK_DECLARE_DEAD] = { is_serving, declare_dead },
+        [TASK_MEASURE] = { is_serving, measure_disk },
+        [TASK_MIRROR] = { can_mirror, make_mirror },
+        [TASK_AWAIT_HEALTH] = { has_map, await_health },
     };
     struct task task = { .disks = disks, .shared = shared };
     struct errmsg *msg = &shared->msg;
@@ -565,10 +801,16 @@ void server_tasks_run(struct server_disks *disks, struct server_task *shared)
     if (rc == 0 && kinds[shared->kind].step != NULL) {
         rc = kinds[shared->kind].step(&task, msg);
     }
-    shared->rc = rc;
     status_clear(&task.status);
     cluster_map_unref(task.call.map);
     rpc_client_free(task.call.rpc);
     cluster_map_unref(task.conf);
     tree_call_close(&task.call);
+    return rc;
+}
+
+void server_tasks_run(struct server_disks *disks, struct server_task *shared)
+{
+    shared->rc = shared->kind == TASK_COPY ? complete_copy(disks, shared)
+                                           : run_on_cluster(disks, shared);
 }

@@ -1,6 +1,7 @@
 ctl_sources += files(
   'bottleneck.c',
   'activity.c',
+  'change_check.c',
   'df.c',
   'forecast.c',
   'repair_wait.c',

@@ -142,7 +142,7 @@ static int open_sources(struct extract *extract)
     }
     for (size_t i = 0; i < options->n_dirs && rc == 0; i++) {
         rc = shard_copies_add(&extract->shards, options->dirs[i],
-                              extract->scratch, i, extract->msg);
+                              extract->scratch, extract->msg);
         if (rc == 0) {
             rc = add_blocks(extract, options->dirs[i], i);
         }

@@ -219,6 +219,9 @@ static int identify(struct shard_copies *copies,
 /* Whether to take `a` rather than `b`. */
 static bool is_better(const struct shard_copy *a, const struct shard_copy *b)
 {
+    if (b->db != NULL && a->is_outdated != b->is_outdated) {
+        return a->is_outdated ? a->index > b->index : a->index >= b->index;
+    }
     if (b->db == NULL || a->is_damaged != b->is_damaged) {
         return b->db == NULL || b->is_damaged;
     }
@@ -335,10 +338,15 @@ static int is_shard(const struct dirent *entry)
 }
 
 /* For scandir(3). */
-static int is_set_aside(const struct dirent *entry)
+static int is_damaged(const struct dirent *entry)
 {
-    return fnmatch("@(damaged|meta-outdated)-*", entry->d_name, FNM_EXTMATCH) ==
-           0;
+    return fnmatch("damaged-*", entry->d_name, 0) == 0;
+}
+
+/* For scandir(3). */
+static int is_outdated(const struct dirent *entry)
+{
+    return fnmatch("meta-outdated-*", entry->d_name, 0) == 0;
 }
 
 static void free_entries(struct dirent **entries, int n)
@@ -358,48 +366,37 @@ static bool has_shards(const char *meta)
     return n > 0;
 }
 
-/* Unless `*meta` has replicas, replace it with the directory in `parent` that
- * was set aside last. It becomes NULL if there is no memory. */
-static void fall_back(const char *parent, char **meta)
+/* The directory with the replicas of `parent`/`name`, to be freed; NULL: out of
+ * memory. If it has none itself, these are the ones that were last moved aside
+ * with a damaged Raft log (storaged/scrub/db_files.h). */
+static char *find_meta(const char *parent, const char *name)
 {
     struct dirent **entries = NULL;
-    int n = scandir(parent, &entries, is_set_aside, alphasort);
+    char *meta;
+    int n;
 
-    for (int i = n - 1; i >= 0 && *meta != NULL && !has_shards(*meta); i--) {
-        free(*meta);
-        if (asprintf(meta, "%s/%s", parent, entries[i]->d_name) < 0) {
-            *meta = NULL;
+    if (asprintf(&meta, "%s/%s", parent, name) < 0) {
+        return NULL;
+    }
+    n = scandir(meta, &entries, is_damaged, alphasort);
+    for (int i = n - 1; i >= 0 && meta != NULL && !has_shards(meta); i--) {
+        free(meta);
+        if (asprintf(&meta, "%s/%s/%s", parent, name, entries[i]->d_name) < 0) {
+            meta = NULL;
         }
     }
     free_entries(entries, n);
-}
-
-/* The directory with the replicas of the data directory `dir`, to be freed;
- * NULL: out of memory. If `meta` has none, these are the ones that were moved
- * aside with a damaged Raft log (storaged/scrub/db_files.h), or else as
- * outdated (storaged/server_step.h). */
-static char *find_meta(const char *dir)
-{
-    char *usual;
-    char *meta;
-
-    if (asprintf(&usual, "%s/meta", dir) < 0) {
-        return NULL;
-    }
-    meta = strdup(usual);
-    fall_back(usual, &meta);
-    fall_back(dir, &meta);
-    free(usual);
     return meta;
 }
 
-int shard_copies_add(struct shard_copies *copies,
-                     const char *dir,
-                     const char *scratch,
-                     size_t number,
-                     struct errmsg *msg)
+static int add_meta(struct shard_copies *copies,
+                    const char *dir,
+                    const char *name,
+                    const char *scratch,
+                    struct errmsg *msg)
 {
-    struct log_copy log = { .meta = find_meta(dir) };
+    struct log_copy log = { .meta = find_meta(dir, name) };
+    size_t number = copies->n_sources++;
     int rc = 0;
 
     if (log.meta == NULL ||
@@ -408,7 +405,8 @@ int shard_copies_add(struct shard_copies *copies,
         return -ENOMEM;
     }
     for (uint32_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
-        struct shard_copy copy = { .dir = dir };
+        struct shard_copy copy = { .dir = dir,
+                                   .is_outdated = strcmp(name, "meta") != 0 };
         char *original = NULL;
 
         rc = name_files(log.meta, scratch, i, number, &original, &copy.path);
@@ -421,6 +419,24 @@ int shard_copies_add(struct shard_copies *copies,
     file_copy_remove(log.path);
     free(log.path);
     free(log.meta);
+    return rc;
+}
+
+/* Replicas that were moved aside as outdated (storaged/server_step.h) are the
+ * better ones until their successors have caught up. */
+int shard_copies_add(struct shard_copies *copies,
+                     const char *dir,
+                     const char *scratch,
+                     struct errmsg *msg)
+{
+    struct dirent **entries = NULL;
+    int n = scandir(dir, &entries, is_outdated, alphasort);
+    int rc = add_meta(copies, dir, "meta", scratch, msg);
+
+    for (int i = n - 1; i >= 0 && rc == 0; i--) {
+        rc = add_meta(copies, dir, entries[i]->d_name, scratch, msg);
+    }
+    free_entries(entries, n);
     return rc;
 }
 

@@ -28,11 +28,13 @@ struct shard_copy {
     uint64_t term;
     uint64_t index; /* of the last entry */
     bool is_damaged;
+    bool is_outdated; /* its disk has set it aside, to get a new one */
 };
 
 struct shard_copies {
     uint64_t cluster; /* id; 0: not known yet */
     struct shard_copy shards[SHARDS_MAX];
+    size_t n_sources; /* directories with replicas, to number the copies */
     /* transaction parts that are omitted because their coordinator is
      * missing */
     uint64_t n_undecided;
@@ -40,14 +42,13 @@ struct shard_copies {
 
 /* Add the replicas in the data directory `dir`, which is borrowed for the life
  * of `copies`. Zero-initialise `copies` before the first call. `scratch` is a
- * directory for the copies, and `number` must differ in each call. Unreadable
+ * directory for the copies. Unreadable
  * replicas are logged and skipped.
  * Errors, described in `msg`: -ESTALE `dir` is of another cluster; -ENOSPC,
  * -ENOMEM */
 MUST_CHECK int shard_copies_add(struct shard_copies *copies,
                                 const char *dir,
                                 const char *scratch,
-                                size_t number,
                                 struct errmsg *msg);
 
 /* Open the copies for reading, as far as they are intact. Call after the last

@@ -24,14 +24,15 @@
 struct restart restart_inherit(void)
 {
     const char *text = getenv(VARIABLE); /* NOLINT: there is one thread */
-    struct restart restart = { 0, 0 };
+    struct restart restart = { 0 };
     char *end;
 
     if (text == NULL) {
         return restart;
     }
     restart.delay_ms = strtoll(text, &end, 10);
-    restart.not_before_ms = strtoll(end, NULL, 10);
+    restart.not_before_ms = strtoll(end, &end, 10);
+    restart.is_outage = strtol(end, NULL, 10) != 0;
     (void)unsetenv(VARIABLE); /* NOLINT: there is one thread */
     /* The kernel has named the process after /proc/self/exe. */
     (void)prctl(PR_SET_NAME, program_invocation_short_name);
@@ -48,7 +49,9 @@ struct restart restart_plan(const struct restart *last,
         now_ms - last->not_before_ms < STABLE_MS) {
         delay_ms = backoff_next(last->delay_ms, 0, DELAY_MAX_MS);
     }
-    return (struct restart){ delay_ms, now_ms + delay_ms };
+    return (struct restart){ delay_ms, now_ms + delay_ms,
+                             fault == DATA_FAULT_DISK ||
+                                 fault == DATA_FAULT_SPORADIC };
 }
 
 /* Call `visit` for each descriptor but the standard ones. */
@@ -107,8 +110,9 @@ int restart_exec(const struct restart *restart, char *const *argv)
         return -ENOMEM;
     }
     memcpy(variables, environ, n * sizeof *variables);
-    (void)snprintf(setting, sizeof setting, VARIABLE "=%" PRId64 " %" PRId64,
-                   restart->delay_ms, restart->not_before_ms);
+    (void)snprintf(setting, sizeof setting,
+                   VARIABLE "=%" PRId64 " %" PRId64 " %d", restart->delay_ms,
+                   restart->not_before_ms, restart->is_outage);
     variables[n] = setting;
     visit_descriptors(close_on_exec);
     (void)execve("/proc/self/exe", argv, variables);

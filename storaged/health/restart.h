@@ -15,6 +15,7 @@
 struct restart {
     int64_t delay_ms;      /* before this run could start; 0: it is the first */
     int64_t not_before_ms; /* when that delay ends, by clock_mono_ms() */
+    bool is_outage;        /* the disk itself has failed */
 };
 
 /* What the previous run has passed. Call before any thread is created. */

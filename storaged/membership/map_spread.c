@@ -66,7 +66,7 @@ static int begin(struct spread *spread, Gabion__ClusterMap *map)
         spread->holders[i].is_usable =
             !node->dead && !node->draining && node->incarnation != 0;
         spread->holders[i].is_fast =
-            wants_fast && spread->holders[i].is_usable &&
+            wants_fast && spread->holders[i].is_usable && !node->is_crowded &&
             (node->disk_class >= DISK_CLASS_SSD || node->fast_metadata);
         spread->has_fast |= spread->holders[i].is_fast;
         spread->n_usable += spread->holders[i].is_usable;
@@ -128,6 +128,9 @@ static bool is_better(const struct holder *a,
     }
     if (a->n_on_host != b->n_on_host) {
         return a->n_on_host < b->n_on_host;
+    }
+    if (a->node->is_crowded != b->node->is_crowded) {
+        return b->node->is_crowded;
     }
     if (a->is_fast != b->is_fast) {
         return a->is_fast;
@@ -337,22 +340,30 @@ static bool keeps_spread(const struct holder *old, const struct holder *new)
                : new->n_in_zone < MAX(old->n_in_zone, 1);
 }
 
-/* Move the replica at `place` to a fast node, if there is a suitable one. */
-static int move_to_fast(struct spread *spread,
-                        Gabion__Shard *shard,
-                        size_t place)
+/* Whether `new` has what `old` lacks: room, or else speed. */
+static bool is_gain(const struct holder *old, const struct holder *new)
+{
+    return old->node->is_crowded ? new->is_usable && !new->node->is_crowded
+                                 : new->is_fast && !old->is_fast;
+}
+
+/* Move the replica at `place` to a better disk, if there is a suitable one. */
+static int move_to_better(struct spread *spread,
+                          Gabion__Shard *shard,
+                          size_t place)
 {
     struct holder *old = find(spread, shard->replica[place]);
     struct holder *best = NULL;
 
-    if (old->is_fast || !old->is_usable) {
+    if (!old->is_usable ||
+        (!old->node->is_crowded && (old->is_fast || !spread->has_fast))) {
         return 0;
     }
     select_shard(spread, shard);
     for (size_t i = 0; i < spread->map->n_node; i++) {
         struct holder *new = &spread->holders[i];
 
-        if (new->is_fast && !new->is_member && keeps_spread(old, new) &&
+        if (is_gain(old, new) && !new->is_member && keeps_spread(old, new) &&
             (best == NULL || is_better(new, best, place == 0))) {
             best = new;
         }
@@ -365,18 +376,20 @@ static int move_to_fast(struct spread *spread,
     return put(spread, shard, place, best);
 }
 
-/* Prefer the fast member that leads the fewest shards to a slow leader. */
-static void lead_from_fast(struct spread *spread, Gabion__Shard *shard)
+/* Prefer the better member that leads the fewest shards to a crowded or slow
+ * leader. */
+static void lead_from_better(struct spread *spread, Gabion__Shard *shard)
 {
     struct holder *old = find(spread, shard->replica[0]);
     struct holder *best = old;
     uint64_t old_id = shard->replica_id[0];
     size_t place = 0;
 
-    for (size_t i = 1; i < shard->n_replica && !old->is_fast; i++) {
+    for (size_t i = 1; i < shard->n_replica; i++) {
         struct holder *member = find(spread, shard->replica[i]);
 
-        if (member->is_fast && (place == 0 || member->n_led < best->n_led)) {
+        if (is_gain(old, member) &&
+            (place == 0 || member->n_led < best->n_led)) {
             best = member;
             place = i;
         }
@@ -391,15 +404,15 @@ static void lead_from_fast(struct spread *spread, Gabion__Shard *shard)
 }
 
 /* Every synced write waits for a majority of the replicas, so a hot tier is
- * only as fast as their disks. */
-static int speed_up(struct spread *spread, Gabion__Shard *shard)
+ * only as fast as their disks, and a shard stops when those are full. */
+static int improve_disks(struct spread *spread, Gabion__Shard *shard)
 {
     int rc = 0;
 
     for (size_t place = shard->n_replica; place > 0 && rc == 0; place--) {
-        rc = move_to_fast(spread, shard, place - 1);
+        rc = move_to_better(spread, shard, place - 1);
     }
-    lead_from_fast(spread, shard);
+    lead_from_better(spread, shard);
     return rc;
 }
 
@@ -425,8 +438,8 @@ int map_spread(Gabion__ClusterMap *map)
         if (rc == 0 && by_host) {
             rc = even_out_hosts(&spread, shard);
         }
-        if (rc == 0 && spread.has_fast) {
-            rc = speed_up(&spread, shard);
+        if (rc == 0) {
+            rc = improve_disks(&spread, shard);
         }
     }
     free(spread.holders);
@@ -466,17 +479,20 @@ static bool may_shrink(const Gabion__ClusterMap *map,
            (n == 1 && shard->n_replica == 2 && map->policy->m == 0);
 }
 
-int map_spread_trim(Gabion__ClusterMap *map)
+int map_spread_trim(Gabion__ClusterMap *map, bool allows_pair)
 {
     struct spread spread = { 0 };
     int rc = begin(&spread, map);
     size_t n = spread.n_usable;
+    bool is_pair =
+        allows_pair && n == 2 && map->feature_level >= FEATURE_LEVEL_NARROW;
 
-    n -= n > 0 && n % 2 == 0;
+    n -= n > 0 && n % 2 == 0 && !is_pair;
     for (size_t i = 0; i < map->n_shard && rc == 0; i++) {
         Gabion__Shard *shard = map->shard[i];
 
-        while (shard->n_replica_id > n && may_shrink(map, shard, n)) {
+        while (shard->n_replica_id > n &&
+               (is_pair || may_shrink(map, shard, n))) {
             size_t place = choose_surplus(&spread, shard);
 
             find(&spread, shard->replica[place])->n_replicas--;

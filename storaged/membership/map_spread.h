@@ -20,8 +20,9 @@
 MUST_CHECK int map_spread(Gabion__ClusterMap *map);
 
 /* Drop the replicas for which there are no eligible nodes, if that leaves
- * map->min_replicas. Leaves the map's version alone. Errors: -ENOMEM */
-MUST_CHECK int map_spread_trim(Gabion__ClusterMap *map);
+ * map->min_replicas, or two with `allows_pair`. Leaves the map's version alone.
+ * Errors: -ENOMEM */
+MUST_CHECK int map_spread_trim(Gabion__ClusterMap *map, bool allows_pair);
 
 /* Append a shard without slots, with as many replicas as shard 0 has if there
  * are enough eligible nodes. Leaves the map's version alone. Errors: -ENOSPC no

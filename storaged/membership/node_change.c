@@ -22,7 +22,9 @@ static int check_remaining(const Gabion__ClusterMap *map, struct errmsg *msg)
     if (n_usable < policy->k + policy->m) {
         errmsg_set(msg,
                    "%" PRIu32 "+%" PRIu32 " blocks need %" PRIu32
-                   " nodes, and %zu would be left: add a node first",
+                   " nodes, and %zu would be left: add a node first, or change "
+                   "to a narrower policy ('gabion config set policy', 'gabion "
+                   "policy / default -R')",
                    policy->k, policy->m, policy->k + policy->m, n_usable);
         return -ENOSPC;
     }
@@ -45,12 +47,14 @@ static int check_remaining(const Gabion__ClusterMap *map, struct errmsg *msg)
     return 0;
 }
 
-static int drain(Gabion__ClusterMap *map, uint32_t node, struct errmsg *msg)
+static int drain(Gabion__ClusterMap *map,
+                 const Gabion__ChangeNodeRequest *request,
+                 struct errmsg *msg)
 {
-    int rc = map_edit_drain(map, node, true);
+    int rc = map_edit_drain(map, request->node, true);
 
     if (rc == 0) {
-        rc = map_spread_trim(map);
+        rc = map_spread_trim(map, request->allows_pair);
     }
     if (rc == 0) {
         rc = check_remaining(map, msg);
@@ -273,7 +277,7 @@ int node_change_apply(Gabion__ClusterMap *map,
 
     switch (request->change) {
     case GABION__NODE_CHANGE__NODE_DRAIN:
-        rc = drain(map, request->node, msg);
+        rc = drain(map, request, msg);
         break;
     case GABION__NODE_CHANGE__NODE_UNDRAIN:
         rc = undrain(map, request->node);

@@ -15,6 +15,9 @@
 #define MOVED_WEIGHT  0.125
 #define UNEVEN_WEIGHT 1e-9
 
+/* Less than this fraction of `excess` is few inodes. */
+#define FEW_DIVISOR 128u
+
 struct range {
     unsigned first;
     unsigned end;
@@ -34,6 +37,7 @@ struct search {
     struct range ranges[SHARDS_MAX];
     struct slot_load limit;
     struct slot_load total; /* of the source */
+    uint64_t highest;       /* number of inodes in a shard */
     struct step best;       /* `part.end` is 0 if there is none */
 };
 
@@ -90,6 +94,50 @@ double slot_relief_pressure(const struct slot_relief *relief, uint32_t shard)
     return pressure(relief->shards[shard], find_limit(relief));
 }
 
+static double square(uint64_t n)
+{
+    return (double)n * (double)n;
+}
+
+/* Requests come and go, and the next job may need the shards that are idle now.
+ * A move for a passing load must therefore be one that no other undoes: it
+ * raises the sum of the squares of the shards' inodes, and overloads no shard
+ * with them. Only a finite number of such moves can follow one another. */
+static bool is_final(const struct search *search,
+                     const struct step *step,
+                     struct slot_load part,
+                     struct slot_load merged)
+{
+    const struct slot_relief *relief = search->relief;
+    uint64_t n_all = search->total.n_inodes;
+    double before =
+        square(n_all) + square(relief->shards[step->receiver].n_inodes);
+    double after = square(n_all - part.n_inodes) + square(merged.n_inodes);
+    /* The limit leaves out the highest shard, which may be this one then. */
+    uint64_t n_lower =
+        2 * (merged.n_inodes - MIN(merged.n_inodes, search->highest)) /
+        (relief->n_shards - 1);
+
+    if (step->heir != step->receiver) {
+        before += square(relief->shards[step->heir].n_inodes);
+        after += square(part.n_inodes);
+    }
+    return after > before && merged.n_inodes + n_lower < search->limit.n_inodes;
+}
+
+/* A move of few inodes costs too little to matter. */
+static bool is_worthwhile(const struct search *search,
+                          const struct step *step,
+                          struct slot_load part,
+                          struct slot_load merged,
+                          uint64_t n_moved)
+{
+    return search->relief->is_lasting ||
+           search->total.n_inodes > search->limit.n_inodes ||
+           n_moved < search->relief->excess.n_inodes / FEW_DIVISOR ||
+           is_final(search, step, part, merged);
+}
+
 /* Keep the step, whose part has the load `part`, if it is the best so far. */
 static void consider(struct search *search,
                      struct step step,
@@ -112,6 +160,7 @@ static void consider(struct search *search,
     peak = MAX(peak, pressure(merged, search->limit));
     if (step.heir == search->source || relief->is_excluded[step.receiver] ||
         relief->is_excluded[step.heir] ||
+        !is_worthwhile(search, &step, part, merged, n_moved) ||
         peak >= PRESSURE_LEFT * pressure(search->total, search->limit)) {
         return;
     }
@@ -173,6 +222,9 @@ bool slot_relief_plan(const struct slot_relief *relief,
         if (shards[slot] == source) {
             search.total = plus(search.total, relief->slots[slot]);
         }
+    }
+    for (size_t i = 0; i < relief->n_shards; i++) {
+        search.highest = MAX(search.highest, relief->shards[i].n_inodes);
     }
     for (unsigned cut = all->first + 1; cut < all->end; cut++) {
         low = plus(low, relief->slots[cut - 1]);

@@ -38,7 +38,8 @@ struct slot_relief {
     struct slot_load excess;
     struct slot_load shards[SHARDS_MAX];
     struct slot_load
-        slots[METADATA_SLOTS];    /* only those of the source matter */
+        slots[METADATA_SLOTS]; /* only those of the source matter */
+    bool is_lasting; /* the source's overload is longer than a daily job's */
     bool is_excluded[SHARDS_MAX]; /* must be neither receiver nor heir */
 };
 
@@ -48,7 +49,8 @@ double slot_relief_pressure(const struct slot_relief *relief, uint32_t shard);
 /* Change `shards`, the shard of each slot, to relieve `source`. Each shard that
  * is involved then has at most four fifths of the pressure that the source had.
  * Returns false and changes nothing if that is not possible, or if some shard
- * does not have exactly one range. */
+ * does not have exactly one range. Loads that take turns cause only a finite
+ * number of moves, unless they are lasting or move few inodes. */
 bool slot_relief_plan(const struct slot_relief *relief,
                       uint32_t source,
                       uint8_t shards[METADATA_SLOTS]);

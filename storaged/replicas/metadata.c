@@ -10,6 +10,7 @@
 
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/thread/lock_guard.h"
@@ -400,6 +401,27 @@ static int balance_new(struct metadata *metadata)
     return leader_balance_new(&config, &metadata->balance);
 }
 
+/* follower_room_config.has_refuge */
+static bool has_refuge(void *context, const struct raft_view *view)
+{
+    struct cluster_map *map = metadata_get_map(context);
+    bool has = false;
+
+    for (size_t i = 0;
+         i < map->n_nodes && !has && map->feature_level >= FEATURE_LEVEL_NARROW;
+         i++) {
+        const struct cluster_node *node = &map->nodes[i];
+
+        has = !node->is_dead && !node->is_draining && !node->is_crowded &&
+              is_up(context, node->id);
+        for (size_t j = 0; j < view->n_voters; j++) {
+            has = has && view->voters[j].node != node->id;
+        }
+    }
+    cluster_map_unref(map);
+    return has;
+}
+
 static int room_of_followers_new(struct metadata *metadata)
 {
     const struct follower_room_config config = {
@@ -407,6 +429,7 @@ static int room_of_followers_new(struct metadata *metadata)
         .space = metadata->room,
         .reserve = metadata->config.reserve,
         .is_up = is_up,
+        .has_refuge = has_refuge,
         .context = metadata,
     };
 

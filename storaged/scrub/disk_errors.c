@@ -4,6 +4,9 @@
 #include <stdio.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/copied_disk.h"
 
 #define N_VARS 4u
 
@@ -87,4 +90,23 @@ int disk_errors_save(struct block_store *store,
 
     return block_store_set_variables(store, BLOCK_VAR_DISK_ERRORS, vars,
                                      N_VARS);
+}
+
+int disk_errors_follow_copy(struct block_store *store,
+                            const char *data,
+                            struct disk_errors *errors)
+{
+    char marker[PATH_MAX];
+    int rc;
+
+    (void)snprintf(marker, sizeof marker, "%s/" COPIED_DISK_MARKER, data);
+    if (access(marker, F_OK) != 0) {
+        return 0;
+    }
+    *errors = (struct disk_errors){ .n_unscrubbed = DISK_ERRORS_TO_SCRUB };
+    rc = disk_errors_save(store, errors);
+    if (rc == 0) {
+        (void)unlink(marker);
+    }
+    return rc;
 }

@@ -45,3 +45,9 @@ MUST_CHECK int disk_errors_load(struct block_store *store,
 /* Errors: those of block_store_set_variables() */
 MUST_CHECK int disk_errors_save(struct block_store *store,
                                 const struct disk_errors *errors);
+
+/* If `data` has just been copied to its disk, replace `*errors` by a count that
+ * only calls for a scrub. Errors: those of disk_errors_save() */
+MUST_CHECK int disk_errors_follow_copy(struct block_store *store,
+                                       const char *data,
+                                       struct disk_errors *errors);

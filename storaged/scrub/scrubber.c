@@ -71,6 +71,10 @@ static int load(struct scrubber *scrubber)
     if (rc == 0) {
         rc = disk_errors_load(scrubber->config.store, &errors);
     }
+    if (rc == 0 && scrubber->config.data != NULL) {
+        rc = disk_errors_follow_copy(scrubber->config.store,
+                                     scrubber->config.data, &errors);
+    }
     if (rc == 0) {
         (void)pthread_mutex_lock(&scrubber->lock);
         memcpy(scrubber->vars, vars, sizeof vars);

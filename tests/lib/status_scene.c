@@ -121,6 +121,7 @@ void scene_take_down(uint32_t index)
 void scene_assess(void)
 {
     scene.shards->n_up = 0;
+    scene.shards->leader = NULL;
     scene.shards->replicas[0].layout = cluster_map_layout(scene.map);
     health_assess(&scene);
 }

@@ -72,3 +72,36 @@ s3() {
 has_object() {
     s3 photos/cat | cmp - "$work/cat"
 }
+
+status_has() {
+    { gabion status 2>&1 || true; } | contains -F "$1"
+}
+
+need_loop_devices() {
+    [ -e /dev/loop-control ] || {
+        echo "SKIP: needs loop devices"
+        exit 77
+    }
+}
+
+plug() {
+    mount -o loop "$1.img" "$1"
+}
+
+unplug() {
+    wait_until 120 umount "$1" 2>/dev/null || fail "the server keeps $1 busy"
+}
+
+# new_disk NAME [SIZE]
+new_disk() {
+    install -d -o 65534 "$1"
+    rm -f "$1.img"
+    mkfs.ext4 -q -b 4096 -E root_owner=65534:65534 "$1.img" "${2:-1G}" >/dev/null
+    plug "$1"
+}
+
+# Shut the filesystem down, and drop what it has not synced.
+kill_disk() {
+    python3 -c 'import fcntl, os, struct, sys
+fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack("I", 2))' "$1"
+}

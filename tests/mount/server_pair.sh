@@ -3,31 +3,7 @@
 # and an outdated disk never serves. See P1 and P2 in docs/design/server.md.
 # shellcheck source=tests/mount/server_lib.sh
 . "$(dirname "$0")/server_lib.sh" "$@"
-[ -e /dev/loop-control ] || {
-    echo "SKIP: needs loop devices"
-    exit 77
-}
-
-plug() {
-    mount -o loop "$1.img" "$1"
-}
-
-unplug() {
-    wait_until 120 umount "$1" 2>/dev/null || fail "the server keeps $1 busy"
-}
-
-new_disk() {
-    install -d -o 65534 "$1"
-    rm -f "$1.img"
-    mkfs.ext4 -q -b 4096 -E root_owner=65534:65534 "$1.img" 1G >/dev/null
-    plug "$1"
-}
-
-# Shut the filesystem down, and drop what it has not synced.
-kill_disk() {
-    python3 -c 'import fcntl, os, struct, sys
-fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack("I", 2))' "$1"
-}
+need_loop_devices
 
 notes=()
 add_note() {
@@ -43,12 +19,12 @@ check_files() {
     done
 }
 
-status_has() {
-    { gabion status 2>&1 || true; } | contains -F "$1"
-}
-
 is_advised() {
     curl -fsS --noproxy '*' http://127.0.0.1:7600/api/state >"$work/advice" && grep -qF "$1" "$work/advice"
+}
+
+has_no_outdated_replicas() {
+    ! compgen -G 'a/node-1/meta-outdated-*' >/dev/null
 }
 
 new_disk a
@@ -70,11 +46,8 @@ wait_until 120 is_advised "gabion disk replace $PWD/a" || fail "no advice: $(cat
 unplug a
 status_has "the disk $PWD/a of node 1 is down" || fail "status does not name the disk"
 expect_error 'cannot do without' gabion disk detach b
-s3 photos/waiting -T "$work/cat" --retry 5 &
-loads[1]=$!
-gabion disk detach a
-wait "${loads[1]}" || fail "one disk accepts no large file"
-unset 'loads[1]'
+s3 photos/waiting -T "$work/cat" --retry 5 || fail "the server does not continue by itself"
+gabion disk detach a | contains 'All data has one copy' || fail "the command fails after the server has done the same"
 add_note only-on-b
 status_has "gabion disk replace $PWD/a" || fail "no advice after the detachment"
 wait_until 120 status_has 'no further node may fail' || fail "status doubts that the data is available"
@@ -107,6 +80,7 @@ wait_until 120 status_shows 's["nodes"][0]["up"]' 2>/dev/null || fail "the node 
 plug b
 await_ready
 await_status 'code == 0'
+wait_until 120 has_no_outdated_replicas || fail "the outdated replicas stay: $(ls a/node-1)"
 add_note on-both-again
 
 echo "the second disk dies, and is replaced at another path"

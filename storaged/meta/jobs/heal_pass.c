@@ -6,10 +6,12 @@
 #include <sys/random.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/jobs/heal_ops.h"
 #include "storaged/meta/jobs/healer_impl.h"
+#include "storaged/meta/query/meta_read_hold.h"
 
 /* The pass after a return reaches this much further back if it can, because the
  * start of a node is known only approximately. */
@@ -17,6 +19,9 @@
 
 /* Between attempts to verify a node that does not report its blocks. */
 #define VERIFY_RETRY_MS 2000
+
+#define PARKING_PAUSE_MS     1000
+#define PARKING_PAUSE_FACTOR 10
 
 /* A pass over all objects, or over recent ones. */
 struct pass {
@@ -200,7 +205,48 @@ static int switch_layout(struct healer *healer)
     return heal_ops_set_layout(healer->job.shard, 0, pass.number);
 }
 
-/* Run a pass for nodes that have restarted or returned, if one is due. */
+static bool has_full_class(const struct cluster_map *map)
+{
+    return map->feature_level >= FEATURE_LEVEL_NARROW &&
+           (map->classes[DISK_CLASS_SSD].spill == GABION__SPILL__SPILL_FULL ||
+            map->classes[DISK_CLASS_NVME].spill == GABION__SPILL__SPILL_FULL);
+}
+
+/* Mark the objects that have yet to be parked. A full class cannot wait for the
+ * next pass over all objects. */
+static int run_parking_pass(struct healer *healer)
+{
+    struct meta_parked_cursor cursor = { .first_death = healer->parked_until };
+    int64_t begin_ms = clock_mono_ms();
+    uint64_t n_marked = 0;
+    int rc = 0;
+
+    while (rc == 0 && !cursor.is_done && !healer_is_outdated(healer)) {
+        struct object_id ids[META_PARKED_MAX];
+        struct pass pass = { .recent.ids = ids };
+        bool is_done = false;
+
+        rc = SHARD_QUERY(healer->job.shard, meta_read_parked, &cursor, ids,
+                         &pass.recent.n_ids);
+        while (rc == 0 && !is_done) {
+            rc = scan_batch(healer, &pass, &is_done);
+        }
+        n_marked += pass.n_marked;
+    }
+    if (rc == 0 && cursor.is_done) {
+        healer->parked_until = cursor.latest_death;
+    }
+    if (n_marked > 0) {
+        healer->next_round_ms = 0;
+    }
+    healer->next_parking_ms =
+        clock_mono_ms() + PARKING_PAUSE_MS +
+        PARKING_PAUSE_FACTOR * (clock_mono_ms() - begin_ms);
+    return rc;
+}
+
+/* Run a pass for nodes that have restarted or returned, or for a full class, if
+ * one is due. */
 static int run_return_pass(struct healer *healer)
 {
     int64_t now_ms = clock_mono_ms();
@@ -219,6 +265,9 @@ static int run_return_pass(struct healer *healer)
         pass.only_verifies = true;
         pass.since_ms = heal_verify_since_ms(healer->verify);
         rc = run_pass(healer, &pass);
+    } else if (now_ms >= healer->next_parking_ms &&
+               has_full_class(healer->map)) {
+        rc = run_parking_pass(healer);
     }
     return rc;
 }

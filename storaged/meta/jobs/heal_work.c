@@ -429,7 +429,10 @@ int heal_work_locate(struct heal_work *work, bool sync)
         }
     }
     work->scope = HEAL_HOMES;
-    rc = check_nodes(work, sync);
+    rc = work->choose_lists != NULL ? work->choose_lists(work->context) : 0;
+    if (rc == 0) {
+        rc = check_nodes(work, sync);
+    }
     if (rc == 0) {
         rc = widen_search(work, HEAL_SPARES);
     }

@@ -46,6 +46,7 @@ struct heal_object {
     uint32_t sources[EC_BLOCKS_MAX]; /* a node with block i; 0: none known */
     enum heal_scope scope;           /* of the last round that included it */
     struct heal_partial *partial;    /* owned; NULL: there are none */
+    bool is_parked;                  /* `list` is that of heal_parking.h */
 };
 
 struct heal_work {
@@ -58,8 +59,11 @@ struct heal_work {
     bool (*should_yield)(void *context); /* more urgent work is waiting */
     /* Progress callback: `bytes` of blocks have just been restored. */
     void (*restored)(void *context, uint64_t bytes);
+    /* May give objects other lists before they are located. NULL is allowed. */
+    int (*choose_lists)(void *context);
     void *context; /* borrowed, for the callbacks */
     struct heal_object objects[HEAL_BATCH];
+    uint32_t parked_lists[HEAL_BATCH][PLACEMENT_WIDTH_MAX];
     size_t n;
     enum heal_scope scope;       /* of the current round of queries */
     uint64_t survey;             /* number of the current round of queries */
@@ -72,7 +76,7 @@ void heal_work_clear(struct heal_work *work);
 
 /* Locate the blocks of the batch's objects, whose `stored` the caller has set.
  * With `sync`, blocks on their home nodes are also made durable. Errors:
- * -ECANCELED */
+ * -ECANCELED; those of `choose_lists` */
 MUST_CHECK int heal_work_locate(struct heal_work *work, bool sync);
 
 /* Restore the blocks that are missing from their home nodes, as far as the

@@ -9,6 +9,7 @@
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/jobs/heal_ops.h"
+#include "storaged/meta/jobs/heal_parking.h"
 #include "storaged/meta/jobs/healer_impl.h"
 
 /* Minimum time between steps. */
@@ -182,6 +183,14 @@ uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n)
 
 /* -------------------------------------------------------------------- batch */
 
+/* heal_work.choose_lists */
+static int choose_lists(void *context)
+{
+    struct healer *healer = context;
+
+    return heal_parking_assign(healer->job.shard, healer->map, &healer->work);
+}
+
 /* Unmark the batch's complete objects. Update the margins of the others, unless
  * the batch will be repeated: a new mark would put them off to the next round.
  */
@@ -238,6 +247,7 @@ static int heal_batch(struct healer *healer, struct heal_settlements *settled)
     }
     has_yielded = rc == -EINTR;
     if (rc == 0 || has_yielded) {
+        heal_parking_evict(healer->map, &healer->work);
         rc = record_batch(healer, settled, has_yielded);
     }
     if (rc == 0) {
@@ -510,6 +520,7 @@ static int init_job(void *state)
     healer->work.nodes = healer->nodes;
     healer->work.is_stopping = shard_job_should_abort;
     healer->work.should_yield = should_yield;
+    healer->work.choose_lists = choose_lists;
     healer->work.restored = note_restored;
     healer->work.context = healer;
     if (rc == 0) {

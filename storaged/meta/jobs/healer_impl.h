@@ -22,17 +22,19 @@ struct healer {
     uint64_t layout;              /* of `map` */
     uint64_t term;                /* of the last step; 0: as a follower */
     size_t n_up;                  /* nodes that were up at the last check */
-    int64_t next_pass_ms;         /* if the layout does not change */
-    int64_t next_recheck_ms;      /* the pass after a return; 0: none is due */
-    int64_t recheck_since_ms;     /* it scans the objects since then */
-    int64_t next_round_ms;        /* after an incomplete round */
-    int64_t back_off_ms;          /* the delay before that round */
-    int64_t begin_ms;        /* of the rounds since there were marked objects;
-                                0: there are none */
-    uint64_t n_repaired;     /* objects; only grows, like n_bytes */
-    uint64_t n_bytes;        /* restored */
-    uint64_t begin_repaired; /* n_repaired at begin_ms */
-    uint64_t begin_bytes;    /* n_bytes at begin_ms */
+    int64_t next_parking_ms;
+    uint64_t parked_until;   /* objects that died before this mark are marked */
+    int64_t next_pass_ms;    /* if the layout does not change */
+    int64_t next_recheck_ms; /* the pass after a return; 0: none is due */
+    int64_t recheck_since_ms; /* it scans the objects since then */
+    int64_t next_round_ms;    /* after an incomplete round */
+    int64_t back_off_ms;      /* the delay before that round */
+    int64_t begin_ms;         /* of the rounds since there were marked objects;
+                                 0: there are none */
+    uint64_t n_repaired;      /* objects; only grows, like n_bytes */
+    uint64_t n_bytes;         /* restored */
+    uint64_t begin_repaired;  /* n_repaired at begin_ms */
+    uint64_t begin_bytes;     /* n_bytes at begin_ms */
     struct rate_meter rate_meter;
     struct heal_inbox inbox;
     struct heal_reports urgent; /* assessed, but not yet repaired */

@@ -9,6 +9,7 @@ storaged_sources += files(
   'heal_margins.c',
   'heal_nodes.c',
   'heal_ops.c',
+  'heal_parking.c',
   'heal_pass.c',
   'heal_reports.c',
   'heal_verify.c',

@@ -30,6 +30,10 @@
 /* Even a full class keeps data that was used more recently. */
 #define EVICTION_NS_MIN (10 * SECOND_NS)
 
+/* The time in which clients report the files in use after a class has filled.
+ */
+#define REPORT_MS 6000
+
 /* The search for one plan. */
 struct search {
     struct tier_scan *scan;        /* borrowed */
@@ -243,6 +247,13 @@ static void end_pass(struct tier_scan *scan, const struct cluster_map *map)
     next.due_ms =
         clock_mono_ms() +
         pause_ms / (cluster_classes_spilling(map) != 0 ? SPILLING_DIVISOR : 1);
+    for (uint32_t i = 0; i < DISK_CLASSES; i++) {
+        if (map->classes[i].spill == GABION__SPILL__SPILL_FULL) {
+            next.evicts_ms[i] = scan->evicts_ms[i] != 0
+                                    ? scan->evicts_ms[i]
+                                    : clock_mono_ms() + REPORT_MS;
+        }
+    }
     memcpy(next.longest_before_ns, scan->longest_ns, sizeof scan->longest_ns);
     *scan = next;
 }
@@ -255,7 +266,8 @@ static int64_t find_age_max(const struct tier_scan *scan,
     int64_t longest_ns = scan->longest_before_ns[disk_class];
 
     return map->classes[disk_class].spill == GABION__SPILL__SPILL_FULL &&
-                   longest_ns > 0
+                   longest_ns > 0 && scan->evicts_ms[disk_class] != 0 &&
+                   clock_mono_ms() >= scan->evicts_ms[disk_class]
                ? MAX(longest_ns / 4 * 3, EVICTION_NS_MIN)
                : INT64_MAX;
 }

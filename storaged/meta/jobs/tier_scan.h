@@ -24,6 +24,8 @@ struct tier_scan {
      * in this pass and in the previous one. */
     int64_t longest_ns[DISK_CLASSES];
     int64_t longest_before_ns[DISK_CLASSES];
+    int64_t
+        evicts_ms[DISK_CLASSES]; /* from then on; 0: the class is not full */
 };
 
 /* How long ago `time_ns` was. A time far in the future comes from a wrong

@@ -27,6 +27,9 @@
  * off, or its host may be restarting. */
 #define LEGACY_SAMPLES 1440
 
+/* Samples after which an overload is not that of a daily job. */
+#define LASTING_SAMPLES 1440
+
 /* Free bytes that a replica needs for each inode that moves, which is about
  * eight times the usual size. A move that has begun cannot be cancelled. */
 #define INODE_ROOM 2048u
@@ -127,6 +130,8 @@ static void sample(struct planner *planner,
         *n = continues && slot_relief_pressure(&balancer->relief, i) > 1
                  ? *n + 1
                  : 0;
+        balancer->shards[i].n_lasting =
+            *n > 0 ? balancer->shards[i].n_lasting + 1 : 0;
     }
 }
 
@@ -292,6 +297,8 @@ static int plan(struct planner *planner,
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
         relief->slots[slot].n_inodes = inodes[slot];
     }
+    relief->is_lasting =
+        planner->balancer.shards[source].n_lasting >= LASTING_SAMPLES;
     memset(relief->is_excluded, 0, sizeof relief->is_excluded);
     do {
         copy_shards(map, ret_target);

@@ -8,6 +8,7 @@ storaged_sources += files(
   'planner.c',
   'planner_admin.c',
   'planner_clients.c',
+  'planner_crowding.c',
   'planner_feature.c',
   'planner_nodes.c',
   'planner_recovery.c',

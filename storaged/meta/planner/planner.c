@@ -351,6 +351,7 @@ static int64_t maintain(struct planner *planner)
     update_placement(planner, map);
     run_step(planner, planner_weights_measure);
     run_step(planner, planner_spill_watch);
+    run_step(planner, planner_crowding_watch);
     run_step(planner, planner_feature_raise);
     run_step(planner, planner_clients_maintain);
     delay_ms = planner_slots_advance(planner, map);

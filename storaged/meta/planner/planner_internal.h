@@ -53,7 +53,8 @@ struct balancer {
         uint32_t leader;
         uint64_t term;
         unsigned n_overloaded; /* samples in a row */
-        int64_t retry_ms;      /* no relief is planned before */
+        unsigned n_lasting; /* likewise, but not reset by an attempt to move */
+        int64_t retry_ms;   /* no relief is planned before */
     } shards[SHARDS_MAX];
     unsigned n_legacy;       /* samples in a row with a mount up to 0.4.0 */
     int64_t legacy_until_ms; /* such a mount may return until then */
@@ -61,6 +62,14 @@ struct balancer {
 
 /* A second job on the planner's state. */
 extern const struct shard_job_type balancer_job;
+
+struct planner_crowding {
+    size_t next_index; /* of the next node to query */
+    int64_t due_ms;
+    int64_t
+        ended_ms; /* when a node last ceased to be crowded; 0: one is again */
+    int64_t hold_ms, held_until_ms; /* no node ceases to be before then */
+};
 
 struct planner {
     struct shard_job job;
@@ -77,6 +86,7 @@ struct planner {
     struct log_limit slot_warnings;
     struct planner_recovery recovery;
     struct planner_clients clients;
+    struct planner_crowding crowding;
     /* By class: for the latest drain, removal or change of class of a node. */
     struct census policies[DISK_CLASSES];
 };
@@ -191,6 +201,10 @@ int legacy_mounts_exclude(struct planner *planner,
                           const struct cluster_map *map,
                           Gabion__ClusterMap *next,
                           struct errmsg *msg);
+
+/* Record in the map which nodes have little room for metadata. */
+void planner_crowding_watch(struct planner *planner,
+                            const struct cluster_map *map);
 
 /* Record in the map which hot tiers are full or have failed. */
 void planner_spill_watch(struct planner *planner,

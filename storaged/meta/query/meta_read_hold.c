@@ -1,7 +1,9 @@
 #include "storaged/meta/query/meta_read_hold.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
+#include "common/object/disk_class.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 int meta_read_holds(struct meta_reader *reader, struct meta_holds *ret_holds)
@@ -44,6 +46,55 @@ int meta_read_any_covered(struct meta_reader *reader,
         rc = rc == -ENOENT ? 0 : rc;
     }
     return rc == -EOPNOTSUPP ? 0 : rc;
+}
+
+static bool is_fast(const struct object_id *id)
+{
+    return object_id_class(id) > DISK_CLASS_HDD;
+}
+
+int meta_read_is_parked(struct meta_reader *reader,
+                        const struct object_id *id,
+                        bool *ret_is_parked)
+{
+    int rc = is_fast(id) ? meta_reader_prepare_holds(reader) : -ENOENT;
+
+    if (rc == 0) {
+        rc = meta_reader_integer(reader, READ_IS_KEPT,
+                                 SQL_VALUES(id->session, id->serial), NULL);
+    }
+    *ret_is_parked = rc == 0;
+    return rc == -ENOENT || rc == -EOPNOTSUPP ? 0 : rc;
+}
+
+int meta_read_parked(struct meta_reader *reader,
+                     struct meta_parked_cursor *cursor,
+                     struct object_id ret_ids[META_PARKED_MAX],
+                     size_t *ret_n)
+{
+    const int64_t values[] = { (int64_t)cursor->after.session,
+                               (int64_t)cursor->after.serial, META_PARKED_MAX };
+    sqlite3_stmt *row;
+    int rc = meta_reader_prepare_holds(reader);
+
+    *ret_n = 0;
+    cursor->is_done = true;
+    if (rc != 0) {
+        return rc == -EOPNOTSUPP ? 0 : rc;
+    }
+    row = meta_reader_statement(reader, READ_KEPT_AFTER, values, 3);
+    while ((rc = meta_sql_row(row)) == 0) {
+        uint64_t died = meta_sql_u64(row, 2);
+
+        cursor->is_done = false;
+        cursor->after =
+            (struct object_id){ meta_sql_u64(row, 0), meta_sql_u64(row, 1) };
+        cursor->latest_death = MAX(cursor->latest_death, died);
+        if (is_fast(&cursor->after) && died >= cursor->first_death) {
+            ret_ids[(*ret_n)++] = cursor->after;
+        }
+    }
+    return rc == -ENOENT ? 0 : rc;
 }
 
 int meta_read_hold_stats(struct meta_reader *reader,

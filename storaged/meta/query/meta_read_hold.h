@@ -30,6 +30,28 @@ MUST_CHECK int meta_read_any_covered(struct meta_reader *reader,
                                      size_t n,
                                      bool *ret_any);
 
+/* Whether the object is kept, and of a class above the slowest. Its blocks then
+ * belong on slower disks (storaged/meta/jobs/heal_parking.h). */
+MUST_CHECK int meta_read_is_parked(struct meta_reader *reader,
+                                   const struct object_id *id,
+                                   bool *ret_is_parked);
+
+#define META_PARKED_MAX 64u
+
+/* Zero it, and set `first_death`. The deaths are marks (meta_hold.h). */
+struct meta_parked_cursor {
+    uint64_t first_death;  /* objects that have died earlier are left out */
+    uint64_t latest_death; /* of those that have been passed */
+    struct object_id after;
+    bool is_done;
+};
+
+/* List such objects among the next kept ones, in ascending order. */
+MUST_CHECK int meta_read_parked(struct meta_reader *reader,
+                                struct meta_parked_cursor *cursor,
+                                struct object_id ret_ids[META_PARKED_MAX],
+                                size_t *ret_n);
+
 /* Add the figures of holds to `stats`. Unreadable objects that are kept are
  * taken out of its figures of repair, because no file is affected. */
 MUST_CHECK int meta_read_hold_stats(struct meta_reader *reader,

@@ -90,6 +90,8 @@ enum reader_statement {
     /* Prepared by meta_reader_prepare_holds(). */
     READ_HOLDS = READ_WHOLE_STATEMENTS,
     READ_IS_COVERED,
+    READ_IS_KEPT,
+    READ_KEPT_AFTER,
     READ_ALL_ON_OBJECT,
     READ_TRASH_TOTAL,
     READ_RETENTION,

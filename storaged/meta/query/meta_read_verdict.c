@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/query/meta_read_repair.h"
 
@@ -26,6 +27,7 @@ static int classify(struct meta_reader *reader,
     sqlite3_stmt *row = meta_reader_statement(
         reader, READ_HELD, SQL_VALUES(id->session, id->serial));
     int rc = meta_sql_row(row);
+    bool is_parked = false;
 
     if (rc == -ENOENT) {
         return classify_unknown(reader, id, ret_verdict);
@@ -38,6 +40,11 @@ static int classify(struct meta_reader *reader,
                        : is_marked || !is_sure ? OBJECT_MISPLACED
                                                : OBJECT_HEALTHY;
         (void)sqlite3_reset(row);
+    }
+    /* A parked object may have its only blocks away from their homes. */
+    if (rc == 0 && *ret_verdict == OBJECT_HEALTHY) {
+        rc = meta_read_is_parked(reader, id, &is_parked);
+        *ret_verdict = is_parked ? OBJECT_MISPLACED : OBJECT_HEALTHY;
     }
     return rc;
 }

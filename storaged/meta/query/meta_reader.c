@@ -223,6 +223,10 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_IS_COVERED] = "SELECT 1 FROM hold CROSS JOIN object"
                         " WHERE left_ms > 0 AND session = ?1 AND serial = ?2"
                         " AND (?3 OR sealed IS NULL OR born <= sealed)",
+    [READ_IS_KEPT] = "SELECT 1 FROM kept WHERE session = ?1 AND serial = ?2",
+    [READ_KEPT_AFTER] = "SELECT session, serial, died FROM kept WHERE "
+                        "(session, serial) > (?1, ?2)"
+                        " ORDER BY session, serial LIMIT ?3",
     [READ_USED_OBJECTS] = OWN_OBJECTS("o.live > 0 AND NOT " IS_KEPT),
     [READ_REPAIR_STATS] =
         "SELECT count(*), sum(margin <= 0), min(margin), sum(margin < 0)"

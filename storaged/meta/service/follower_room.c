@@ -23,8 +23,8 @@
 #define SHORTAGE_MS 3000
 #define POLL_MS     100
 
-/* An op waits this long for a follower that stalls or restarts, if that one may
- * have room for it. */
+/* An op waits this long for a follower that stalls, restarts or is yet to be
+ * added, if that one may have room for it. */
 #define PATIENCE_MS 8000
 
 /* A follower that lacks entries of this age does not count, because the others
@@ -35,7 +35,8 @@
 
 struct room_size {
     uint64_t known;
-    uint64_t hoped; /* if the followers that have not replied are empty */
+    /* If the followers that have not replied are empty, or replicas move. */
+    uint64_t hoped;
 };
 
 static const struct room_size unlimited = { UINT64_MAX, UINT64_MAX };
@@ -200,8 +201,11 @@ static struct room_size query(struct follower_room *room, uint32_t shard)
     for (size_t i = n; i < view.n_voters; i++) {
         sizes[i] = UINT64_MAX;
     }
-    return (struct room_size){ sizes[n - view.n_needed],
-                               sizes[view.n_voters - view.n_needed] };
+    return (
+        struct room_size){ sizes[n - view.n_needed],
+                           room->config.has_refuge(room->config.context, &view)
+                               ? UINT64_MAX
+                               : sizes[view.n_voters - view.n_needed] };
 }
 
 /* Advance `*shard` to the next one for which a query is due, if there is any.

@@ -17,13 +17,16 @@
 struct follower_room;
 struct meta_space;
 struct raft_node;
+struct raft_view;
 
 struct follower_room_config {
     struct raft_node *raft;   /* borrowed */
     struct meta_space *space; /* borrowed */
     uint64_t reserve;         /* this node's; the others' is assumed similar */
     bool (*is_up)(void *context, uint32_t node);
-    void *context; /* borrowed, for is_up */
+    /* Whether a node that is no voter could take the replica of a full one. */
+    bool (*has_refuge)(void *context, const struct raft_view *view);
+    void *context; /* borrowed, for the callbacks */
 };
 
 /* Errors: -ENOMEM */

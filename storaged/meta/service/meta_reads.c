@@ -382,7 +382,7 @@ static void reply_failure(struct rpc_request *rpc, int rc)
     static struct log_limit limit;
     uint64_t dropped;
 
-    if (rc != -EREMCHG && rc != -EINVAL &&
+    if (rc != -EREMCHG && rc != -EINVAL && rc != -ERR_SLOT_MOVED &&
         log_limit_allow(&limit, 60000, &dropped)) {
         log_error("metadata read failed method=%s error=\"%s\"",
                   rpc_request_method(rpc)->path, err_text(rc));

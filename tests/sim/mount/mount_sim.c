@@ -64,7 +64,8 @@ size_t fuse_add_direntry(fuse_req_t req,
 /* --------------------------------------------- in the place of all the nodes
  */
 
-__typeof__(cluster_client_new) __wrap_cluster_client_new;
+__typeof__(rpc_client_new) __wrap_rpc_client_new;
+__typeof__(rpc_client_set_identity) __wrap_rpc_client_set_identity;
 __typeof__(cluster_client_get_map) __wrap_cluster_client_get_map;
 __typeof__(cluster_space_query) __wrap_cluster_space_query;
 __typeof__(rpc_client_free) __wrap_rpc_client_free;
@@ -82,13 +83,18 @@ static uint32_t shards_of_map;
 static struct file_nodes *nodes; /* of all mounts */
 static unsigned n_mounts;
 
-int __wrap_cluster_client_new(const char *identity,
-                              struct rpc_client **ret_rpc,
-                              struct errmsg *msg)
+int __wrap_rpc_client_new(bool polls, struct rpc_client **ret_rpc)
 {
-    (void)identity;
-    (void)msg;
+    (void)polls;
     *ret_rpc = NULL;
+    return 0;
+}
+
+int __wrap_rpc_client_set_identity(struct rpc_client *rpc,
+                                   struct identity *identity)
+{
+    (void)rpc;
+    (void)identity;
     return 0;
 }
 

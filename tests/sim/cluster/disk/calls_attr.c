@@ -31,6 +31,7 @@ REPLACE(access);
 REPLACE(faccessat);
 REPLACE(fchmod);
 REPLACE(fchown);
+REPLACE(futimens);
 REPLACE(getxattr);
 REPLACE(setxattr);
 REPLACE(readlink);
@@ -52,6 +53,8 @@ int sim_fstatat64(int dir,
     if (rc == 0) {
         const struct timespec time = { vnode->changed_ns / SECOND,
                                        vnode->changed_ns % SECOND };
+        const struct timespec given = { vnode->given_mtime_ns / SECOND,
+                                        vnode->given_mtime_ns % SECOND };
 
         *ret_status = (struct stat64){
             .st_dev = vnode->volume->disk->device,
@@ -62,7 +65,7 @@ int sim_fstatat64(int dir,
             .st_blksize = SECTOR_SIZE,
             .st_blocks = (blkcnt_t)vnode->n_allocated * (SECTOR_SIZE / 512),
             .st_atim = time,
-            .st_mtim = time,
+            .st_mtim = vnode->given_mtime_ns != 0 ? given : time,
             .st_ctim = time,
         };
     }
@@ -141,6 +144,17 @@ int sim_fchmod(int fd, mode_t mode)
         vnode->mode = (vnode->mode & S_IFMT) | (mode & ALLPERMS);
     }
     return call_result("chmod", "", rc);
+}
+
+int sim_futimens(int fd, const struct timespec times[2])
+{
+    struct vnode *vnode;
+    int rc = find_writable(fd, "", AT_EMPTY_PATH, &vnode);
+
+    if (rc == 0) {
+        vnode->given_mtime_ns = times[1].tv_sec * SECOND + times[1].tv_nsec;
+    }
+    return call_result("utimens", "", rc);
 }
 
 int sim_fchown(int fd, uid_t uid, gid_t gid)

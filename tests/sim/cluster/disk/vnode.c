@@ -60,6 +60,7 @@ void vnode_touch(struct vnode *vnode)
     const struct machine *machine = volume->disk->machine;
 
     vnode->version = ++volume->disk->version;
+    vnode->given_mtime_ns = 0;
     if (machine != NULL) {
         vnode->changed_ns = machine_clock_ns(machine, CLOCK_REALTIME);
     }

@@ -37,7 +37,8 @@ struct vnode {
     mode_t mode;
     int64_t born_ns; /* by the machine's wall clock */
     int64_t changed_ns;
-    uint64_t version; /* of the disk, at its last change */
+    int64_t given_mtime_ns; /* by futimens(2); 0: it is `changed_ns` */
+    uint64_t version;       /* of the disk, at its last change */
     uint64_t
         journaled;   /* the version up to which its sync commits the journal */
     uint64_t synced; /* its version when its last successful sync began */

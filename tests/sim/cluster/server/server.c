@@ -37,6 +37,7 @@ enum margin {
 };
 
 static struct wait_queue change_ended;
+static unsigned n_fewest; /* disks that the default policy needs */
 
 /* ------------------------------------------------------------------- status */
 
@@ -312,7 +313,7 @@ static bool disk_vanishes(enum margin margin, struct rng *rng)
 }
 
 /* A detached disk returns, and the other one vanishes while it catches up. If
- * the server then agrees to continue with it, it must have all files. */
+ * the server then says that it has all files, it must have them. */
 static bool source_vanishes(enum margin margin, struct rng *rng)
 {
     const struct drive *first = *pick(rng);
@@ -328,7 +329,8 @@ static bool source_vanishes(enum margin margin, struct rng *rng)
     thread_sleep((int64_t)rng_below(rng, CATCH_UP_NS));
     sim_host.may_refuse = true;
     host_pull(second, rng);
-    if (host_gabion("disk detach %s", second->path)->status == 0) {
+    if (strstr(host_gabion("disk detach %s", second->path)->output,
+               "All data has one copy") != NULL) {
         notes_check("on a disk that was catching up");
     }
     host_plug(second);
@@ -382,7 +384,7 @@ static bool add_disk(enum margin margin, struct rng *rng)
     return true;
 }
 
-/* The metadata of a cluster that has had three nodes needs three. */
+/* A server that began with three disks has a policy that needs three. */
 static bool remove_disk(enum margin margin, struct rng *rng)
 {
     struct drive **place = pick(rng);
@@ -390,7 +392,7 @@ static bool remove_disk(enum margin margin, struct rng *rng)
     unsigned node;
 
     (void)margin;
-    if (sim_host.n_drives <= choose("server.fewest_disks", 3, 3)) {
+    if (sim_host.n_drives <= n_fewest) {
         return false;
     }
     report_count("server.remove");
@@ -431,7 +433,7 @@ static const struct {
     bool (*run)(enum margin margin, struct rng *rng);
 } steps[] = {
     { "server.vanish", 90, 4, disk_vanishes },
-    { "server.source_vanishes", 0, 2, source_vanishes },
+    { "server.source_vanishes", 60, 2, source_vanishes },
     { "server.death", 90, 3, disk_dies },
     { "server.replace_working", 60, 1, replace_working_disk },
     { "server.add", 50, 1, add_disk },
@@ -483,6 +485,7 @@ void server_scenario_run(void)
 
     timer_set(&bound, length_ns + RUN_NS);
     host_start((unsigned)choose("server.disks", n, n), has_defaults);
+    n_fewest = sim_host.n_drives > 2 ? 3 : 2;
     crashes_arm(&rng);
     crashes_await();
     host_await_ready();

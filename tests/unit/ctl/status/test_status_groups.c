@@ -6,6 +6,7 @@
 #include "cluster/health/class_status.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
+#include "ctl/status/change_check.h"
 #include "tests/lib/status_scene.h"
 #include "tests/run_suite.h"
 
@@ -164,6 +165,45 @@ START_TEST(every_absent_holder_of_misplaced_blocks_counts)
 }
 END_TEST
 
+START_TEST(only_a_lost_quorum_names_the_recovery)
+{
+    scene_open(12, 1, 0);
+    scene_take_down(11);
+    CHECK_LACKS(scene_print(SCENE_TEXT), "gabion recover");
+    for (uint32_t i = 7; i <= 8; i++) {
+        scene_take_down(i);
+    }
+    for (size_t i = 0; i < scene.shards[0].n_replicas; i++) {
+        scene.shards[0].replicas[i].leads = false;
+    }
+    CHECK_HAS(scene_print(SCENE_TEXT), "gabion recover");
+}
+END_TEST
+
+static struct change_outlook foresee(enum change_kind kind, uint64_t new_size)
+{
+    scene_assess();
+    return change_check_foresee(&scene, &(struct change){ kind, 1, new_size });
+}
+
+START_TEST(a_change_is_foreseen)
+{
+    scene_open(7, 3, 0);
+    ck_assert_int_eq(foresee(CHANGE_COPY, 0).n_during, 2);
+    ck_assert_int_eq(foresee(CHANGE_REBUILD, 0).n_during, 1);
+    ck_assert_int_eq(foresee(CHANGE_DRAIN, 0).n_hosts_after, 1);
+    scene.map->nodes[3].is_draining = true;
+    ck_assert_int_eq(foresee(CHANGE_DRAIN, 0).n_hosts_after, 0);
+    ck_assert(!foresee(CHANGE_REBUILD, 1).fits);
+    ck_assert(foresee(CHANGE_REBUILD, SCENE_DISK_BYTES).fits);
+    scene_take_down(1);
+    ck_assert(!foresee(CHANGE_REBUILD, 0).loses_data);
+    scene_take_down(2);
+    ck_assert(foresee(CHANGE_REBUILD, 0).loses_data);
+    ck_assert(!foresee(CHANGE_COPY, 0).loses_data);
+}
+END_TEST
+
 START_TEST(spilling_and_a_full_class_are_reported)
 {
     open_mixed(3);
@@ -223,6 +263,8 @@ int main(void)
     tcase_add_test(tcase, blocks_on_a_slower_class_are_reported);
     tcase_add_test(tcase, the_margin_is_unknown_after_a_death_during_a_drain);
     tcase_add_test(tcase, every_absent_holder_of_misplaced_blocks_counts);
+    tcase_add_test(tcase, only_a_lost_quorum_names_the_recovery);
+    tcase_add_test(tcase, a_change_is_foreseen);
     tcase_add_test(tcase, spilling_and_a_full_class_are_reported);
     tcase_add_test(tcase,
                    a_class_can_take_writes_while_the_default_policy_cannot);

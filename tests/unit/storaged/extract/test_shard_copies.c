@@ -90,7 +90,7 @@ static void damage(size_t dir)
 static void take(size_t dir)
 {
     struct errmsg msg = { "" };
-    int rc = shard_copies_add(&copies, dirs[dir], fixture.directory, dir, &msg);
+    int rc = shard_copies_add(&copies, dirs[dir], fixture.directory, &msg);
 
     ck_assert_msg(rc == 0, "%s", msg.text);
 }

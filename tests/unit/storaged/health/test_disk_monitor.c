@@ -84,7 +84,7 @@ END_TEST
 
 START_TEST(a_disk_that_keeps_failing_stays_down_ever_longer)
 {
-    struct restart restart = { 0, 0 };
+    struct restart restart = { 0 };
     int64_t soon_ms;
 
     for (int i = 0; i < 11; i++) {

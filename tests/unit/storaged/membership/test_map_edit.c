@@ -420,11 +420,11 @@ START_TEST(two_nodes_get_two_replicas_from_their_feature_level)
     ck_assert_uint_eq(count(2), N_SHARDS);
 
     ck_assert_int_eq(map_edit_drain(map, 2, true), 0);
-    ck_assert_int_eq(map_spread_trim(map), 0);
+    ck_assert_int_eq(map_spread_trim(map, false), 0);
     ck_assert_uint_eq(count(2), N_SHARDS);
     map->policy->m = 0;
     map->policy->min_write = 1;
-    ck_assert_int_eq(map_spread_trim(map), 0);
+    ck_assert_int_eq(map_spread_trim(map, false), 0);
     ck_assert_uint_eq(count(2), 0);
 }
 END_TEST

@@ -123,6 +123,36 @@ START_TEST(random_loads_come_to_rest)
 }
 END_TEST
 
+/* Two jobs take turns, and each keeps eight slots of a large shard busy. */
+START_TEST(daily_jobs_come_to_rest)
+{
+    unsigned n_steps = 0;
+    unsigned n_first = 0;
+
+    for (unsigned shard = 0; shard < N_SHARDS; shard++) {
+        fill(shard, 10000, 0);
+    }
+    for (unsigned day = 0; day < 40; day++) {
+        n_steps = 0;
+        for (unsigned job = 0; job < 2; job++) {
+            unsigned first =
+                (unsigned)(mix64(job + 2u * (unsigned)_i) % N_SHARDS) * WIDTH;
+
+            for (unsigned rate = 2; rate-- > 0;) {
+                for (unsigned i = 0; i < 8; i++) {
+                    relief.slots[first + 7 * i + job].requests_per_min =
+                        rate * UINT64_C(37500);
+                }
+                n_steps += settle();
+            }
+        }
+        n_first += day == 0 ? n_steps : 0;
+    }
+    ck_assert_uint_gt(n_first, 0);
+    ck_assert_uint_eq(n_steps, 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("slot_relief");
@@ -135,6 +165,7 @@ int main(void)
     tcase_add_test(tcase, a_slot_that_is_the_whole_problem_stays);
     tcase_add_test(tcase, a_distant_shard_helps_if_the_neighbours_cannot);
     tcase_add_test(tcase, random_loads_come_to_rest);
+    tcase_add_loop_test(tcase, daily_jobs_come_to_rest, 0, 5);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

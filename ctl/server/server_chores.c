@@ -1,0 +1,82 @@
+#include "ctl/server/server_chores.h"
+
+#include <glob.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "ctl/host/host_copy.h"
+#include "ctl/server/server_files.h"
+
+static bool succeeds(struct server_disks *disks, enum server_task_kind kind)
+{
+    struct server_task task = { .kind = kind, .deadline_ms = INT64_MAX };
+
+    server_tasks_run(disks, &task);
+    if (task.rc != 0) {
+        (void)fprintf(stderr, "warning: %s\n", task.msg.text);
+    }
+    return task.rc == 0;
+}
+
+/* The replicas that a returning disk has set aside are the only ones that it
+ * has until it has caught up. A link leads to another disk, and stays. */
+static void delete_outdated(struct server_disks *disks,
+                            const struct server_disk *disk)
+{
+    glob_t found = { 0 };
+
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): the pattern has no tilde */
+    if (glob(server_files_path(disks, server_files_data(disks, disk),
+                               "meta-outdated-*"),
+             0, NULL, &found) == 0 &&
+        succeeds(disks, TASK_AWAIT_HEALTH)) {
+        for (size_t i = 0; i < found.gl_pathc; i++) {
+            struct errmsg why = { "" };
+            struct stat status;
+
+            if (lstat(found.gl_pathv[i], &status) == 0 &&
+                S_ISDIR(status.st_mode) &&
+                host_copy_remove(found.gl_pathv[i], &why) != 0) {
+                (void)fprintf(stderr, "warning: %s\n", why.text);
+            }
+        }
+    }
+    globfree(&found);
+}
+
+/* child_main_fn */
+static int run_chores(const struct child *child)
+{
+    struct server_disks *disks = child->context;
+
+    if (server_tasks_has_mirror_wish(disks) && !succeeds(disks, TASK_MIRROR)) {
+        return EXIT_FAILURE;
+    }
+    for (size_t i = 0; i < disks->n; i++) {
+        if (disks->list[i].state == DISK_ACTIVE) {
+            delete_outdated(disks, &disks->list[i]);
+        }
+    }
+    return EXIT_SUCCESS;
+}
+
+void server_chores_follow(struct server_chores *chores,
+                          struct server_nodes *nodes)
+{
+    size_t n_ready = 0;
+
+    if (chores->n_changes == nodes->n_changes) {
+        return;
+    }
+    children_abandon(&nodes->children, &chores->child);
+    for (size_t i = 0; i < nodes->disks.n; i++) {
+        n_ready += nodes->disks.list[i].state == DISK_ACTIVE &&
+                   nodes->list[i].daemon.is_ready;
+    }
+    if (n_ready > 1) {
+        chores->n_changes = nodes->n_changes;
+        chores->child =
+            (struct child){ .main = run_chores, .context = &nodes->disks };
+        children_add(&nodes->children, &chores->child);
+    }
+}

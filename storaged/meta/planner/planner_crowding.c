@@ -1,0 +1,136 @@
+/* Decides which nodes are *crowded*: the disk of their metadata is nearly full.
+ * The map has the result, and map_spread() moves their replicas away. Blocks
+ * can go to other disks by themselves, but a shard stops growing when a
+ * majority of its replicas have no room. */
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "cluster/map/cluster_space.h"
+#include "common/clock.h"
+#include "common/feature.h"
+#include "common/log.h"
+#include "storaged/membership/map_edit.h"
+#include "storaged/meta/planner/planner_internal.h"
+
+#define PAUSE_MS   1000
+#define SAMPLE_MAX 16u /* nodes that are queried at a time */
+
+/* A node is crowded below a fiftieth of its disk, within these limits. That is
+ * less than a hot tier leaves free (planner_spill.c). It ends at four times as
+ * much. */
+#define ROOM_MIN     (UINT64_C(4) << 20)
+#define ROOM_MAX     (UINT64_C(8) << 30)
+#define ROOM_DIVISOR 50u
+#define END_FACTOR   4u
+
+/* Each return that has soon been undone doubles the wait for the next. */
+#define HOLD_MS     INT64_C(10000)
+#define HOLD_MS_MAX (INT64_C(24) * 3600 * 1000)
+
+struct verdict {
+    uint32_t node;
+    bool is_crowded;
+};
+
+static uint64_t find_least_room(const struct node_space *space)
+{
+    return MIN(MAX(space->metadata_total / ROOM_DIVISOR, ROOM_MIN), ROOM_MAX);
+}
+
+static bool is_roomy(const struct node_space *space)
+{
+    return space->is_known &&
+           space->metadata_available >= END_FACTOR * find_least_room(space);
+}
+
+/* planner_edit; the context is a struct verdict. */
+static int edit_crowded(struct planner *planner,
+                        Gabion__ClusterMap *map,
+                        const void *context,
+                        struct errmsg *msg)
+{
+    const struct verdict *verdict = context;
+    Gabion__Node *node = map_edit_find_node(map, verdict->node);
+
+    (void)planner;
+    (void)msg;
+    if (node == NULL || node->is_crowded == verdict->is_crowded) {
+        return -EALREADY;
+    }
+    node->is_crowded = verdict->is_crowded;
+    map->version++;
+    return 0;
+}
+
+static void decide(struct planner *planner,
+                   const struct cluster_node *node,
+                   const struct node_space *space,
+                   bool has_refuge)
+{
+    struct planner_crowding *crowding = &planner->crowding;
+    const struct verdict verdict = { node->id, !node->is_crowded };
+    int64_t now_ms = clock_mono_ms();
+    struct errmsg msg = { "" };
+    bool is_due =
+        node->is_crowded
+            ? is_roomy(space) && now_ms >= crowding->held_until_ms
+            : has_refuge && space->metadata_available < find_least_room(space);
+
+    if (!is_due || planner_change(planner, edit_crowded, &verdict, &msg) != 0) {
+        return;
+    }
+    if (!verdict.is_crowded) {
+        log_info("node has room for metadata again node=%" PRIu32, node->id);
+        crowding->ended_ms = now_ms;
+        return;
+    }
+    log_warn(
+        "node has little room for metadata, moving its replicas node=%" PRIu32,
+        node->id);
+    if (crowding->ended_ms != 0) {
+        crowding->hold_ms = now_ms - crowding->ended_ms < HOLD_MS_MAX
+                                ? MIN(2 * crowding->hold_ms, HOLD_MS_MAX)
+                                : 0;
+        crowding->ended_ms = 0;
+    }
+    crowding->hold_ms = MAX(crowding->hold_ms, HOLD_MS);
+    crowding->held_until_ms = now_ms + crowding->hold_ms;
+}
+
+void planner_crowding_watch(struct planner *planner,
+                            const struct cluster_map *map)
+{
+    struct planner_crowding *crowding = &planner->crowding;
+    struct node_space nodes[SAMPLE_MAX];
+    struct cluster_space sample = { nodes, 0 };
+    bool has_refuge = false;
+
+    if (map->feature_level < FEATURE_LEVEL_NARROW ||
+        clock_mono_ms() < crowding->due_ms) {
+        return;
+    }
+    for (size_t i = 0; i < map->n_nodes && sample.n < SAMPLE_MAX; i++) {
+        const struct cluster_node *node =
+            &map->nodes[crowding->next_index++ % map->n_nodes];
+
+        if (!node->is_dead && !node->is_draining &&
+            planner_nodes_is_up(planner, node->id)) {
+            nodes[sample.n++] = (struct node_space){ .node = node->id };
+        }
+    }
+    if (sample.n > 0 &&
+        cluster_space_refresh(planner->job.host->rpc, map, &sample) == 0) {
+        /* While all nodes fill up alike, no move would help. */
+        for (size_t i = 0; i < sample.n; i++) {
+            has_refuge |= is_roomy(&nodes[i]);
+        }
+        for (size_t i = 0; i < sample.n; i++) {
+            if (nodes[i].is_known && nodes[i].metadata_total != 0) {
+                decide(planner, cluster_map_node(map, nodes[i].node), &nodes[i],
+                       has_refuge);
+            }
+        }
+    }
+    crowding->due_ms = clock_mono_ms() + PAUSE_MS;
+}

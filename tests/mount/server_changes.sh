@@ -1,0 +1,142 @@
+#!/bin/bash
+# Each command that changes the disks of `gabion server` is interrupted by a power cut, and by the failure of each other
+# disk. What the command has promised must hold, and the advice of `gabion status` alone must lead back to health.
+#
+#   server_changes.sh BUILD [DISKS:COMMAND:FAULT...]      FAULT is power, or the number of a disk
+#
+# The short form runs a few of these scenarios, and the long form all of them.
+# shellcheck source=tests/mount/server_lib.sh
+. "$(dirname "$0")/server_lib.sh" "$@"
+need_loop_devices
+RANDOM=${SEED:-1}
+SIZE=300M
+
+list_all() {
+    local n command first
+    for n in 1 2 3 6; do
+        for command in add copy rebuild detach drain; do
+            case $n:$command in
+            1:rebuild | 1:drain | [136]:detach) continue ;;
+            *:add) first=1 ;;
+            *) first=2 ;; # the command concerns the first disk
+            esac
+            for fault in power $(seq $first "$n"); do echo "$n:$command:$fault"; done
+        done
+    done
+}
+
+set_up() {
+    listed=()
+    for i in $(seq "$1"); do
+        new_disk "d$i" $SIZE
+        listed+=("d$i")
+    done
+    new_disk new $SIZE
+    start "${listed[@]}" --dashboard no
+    gabion config set rewrite_after 1s >/dev/null
+    s3 photos -X PUT
+    for name in cat film; do s3 "photos/$name" -T "$work/$name"; done
+    await_status 'code == 0'
+}
+
+# prepare COMMAND: sets `words`
+prepare() {
+    case $1 in
+    add) words=(disk add new) ;;
+    copy) words=(disk replace d1 new) ;;
+    rebuild | detach)
+        kill_disk d1
+        unplug d1
+        words=(disk replace d1 new)
+        [ "$1" = rebuild ] || words=(disk detach d1)
+        ;;
+    drain)
+        gabion disk add new >/dev/null
+        gabion rebalance >/dev/null
+        await_status 'code == 0'
+        words=(node drain 1)
+        ;;
+    esac
+}
+
+mounted() {
+    for disk in "${listed[@]}" new; do
+        ! mountpoint -q "$disk" || echo "$disk"
+    done
+}
+
+cut_power() {
+    local disks
+    mapfile -t disks < <(mounted)
+    kill -STOP "${loads[0]}"
+    pkill -KILL -P "${loads[0]}" || true
+    kill -KILL "${loads[0]}"
+    wait "${loads[0]}" 2>/dev/null || true
+    for disk in "${disks[@]}"; do kill_disk "$disk"; done
+    wait "${loads[1]}" || true
+    for disk in "${disks[@]}"; do
+        unplug "$disk"
+        plug "$disk"
+    done
+    launch "${listed[@]}" --dashboard no
+}
+
+# The disk is gone for good if the command has said that one may fail. Otherwise it is mounted again.
+fail_disk() {
+    kill_disk "$1"
+    unplug "$1"
+    grep -q '^During the change [1-9]' "$work/said" || plug "$1"
+    wait "${loads[1]}" || true
+}
+
+# Run the first command that status advises. It may fail only if status no longer advises it then.
+follow_advice() {
+    local advice path
+    gabion status >"$work/status" 2>&1 && return
+    ! has_ended "${loads[0]}" || fail "the server has ended"
+    advice=$(grep -o -m1 "run 'gabion disk [^']*'" "$work/status" | cut -d"'" -f2) || return 1
+    read -ra words <<<"${advice#gabion }"
+    path=${words[2]}
+    if [ "${words[1]}" = replace ]; then
+        ! mountpoint -q "$path" || return 1 # "mount it again" has been followed
+        [ "${words[3]:-}" != --yes ] || return 1
+        new_disk "$path" $SIZE
+    fi
+    echo "    $advice"
+    gabion "${words[@]}" >"$work/advised" 2>&1 || ! status_has "$advice'" || fail "the advice fails: $(cat "$work/advised")"
+    return 1
+}
+
+# run DISKS COMMAND FAULT
+run() {
+    echo "$1 disks, $2, fault: $3"
+    set_up "$1"
+    prepare "$2"
+    gabion "${words[@]}" >"$work/said" 2>&1 &
+    loads[1]=$!
+    wait_until 120 grep -q '^During the change' "$work/said" || fail "no outlook: $(cat "$work/said")"
+    sleep "0.$((RANDOM % 10))$((RANDOM % 10))" # the moment of the fault
+    if [ "$3" = power ]; then cut_power; else fail_disk "d$3"; fi
+    unset 'loads[1]'
+    wait_until 240 follow_advice || fail "the advice does not lead to health: $(cat "$work/said" "$work/status")"
+    await_ready
+    for name in cat film; do
+        s3 "photos/$name" --retry 5 | cmp - "$work/$name" || fail "$name is lost: $(cat "$work/said")"
+    done
+    stop
+    for disk in $(mounted); do unplug "$disk"; done
+    rm -r ./* "$work"/state/*
+}
+
+head -c 1M /dev/urandom >"$work/cat"
+head -c 20M /dev/urandom >"$work/film"
+scenarios=("${@:2}")
+if [ $# -le 1 ]; then
+    scenarios=(1:add:power 2:copy:2 3:rebuild:power)
+    ! is_long_form || mapfile -t scenarios < <(list_all)
+fi
+for scenario in "${scenarios[@]}"; do
+    IFS=: read -r n command fault <<<"$scenario"
+    run "$n" "$command" "$fault"
+done
+loads=()
