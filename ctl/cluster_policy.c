@@ -24,6 +24,7 @@ struct walk {
     uint32_t policy;
     bool is_recursive;
     bool only_protects; /* see cluster_policy_protect() */
+    bool spares_own;    /* likewise */
     struct policy_batch batch;
     struct level next; /* to be listed */
     uint64_t n_refused;
@@ -106,7 +107,9 @@ static int choose_policy(struct walk *walk,
         attr = &fetched;
     }
     if (rc == 0 && walk->only_protects) {
-        *ret_policy = protect(attr->policy, get_default(call));
+        *ret_policy = walk->spares_own
+                          ? attr->policy
+                          : protect(attr->policy, get_default(call));
     } else if (rc == 0 && (attr->policy & POLICY_ENCRYPTED) != 0) {
         *ret_policy = policy_encrypt(walk->policy != 0 ? walk->policy
                                                        : get_default(call));
@@ -214,7 +217,9 @@ int cluster_policy_set(const struct tree_call *call,
     return rc;
 }
 
-int cluster_policy_protect(const struct tree_call *call, struct errmsg *msg)
+int cluster_policy_protect(const struct tree_call *call,
+                           bool spares_own,
+                           struct errmsg *msg)
 {
     struct light_client light = { .rpc = call->rpc,
                                   .map = call->map,
@@ -222,6 +227,7 @@ int cluster_policy_protect(const struct tree_call *call, struct errmsg *msg)
     struct walk walk = { .call = call,
                          .is_recursive = true,
                          .only_protects = true,
+                         .spares_own = spares_own,
                          .batch = { &light, report_refusal,
                                     .context = &walk } };
     int rc = change_tree(

@@ -25,10 +25,11 @@ MUST_CHECK int cluster_policy_set(const struct tree_call *call,
                                   const struct tree_path *path,
                                   struct errmsg *msg);
 
-/* Convert all files that follow the default policy, or have one without
- * redundancy, to the default's coding. They keep their compression and their
- * encryption. Errors: those of meta_client.h */
+/* Convert the files that follow the default policy to its coding. Unless it
+ * `spares_own`, so are those whose own policy has no redundancy; they keep
+ * their compression and their encryption. Errors: those of meta_client.h */
 MUST_CHECK int cluster_policy_protect(const struct tree_call *call,
+                                      bool spares_own,
                                       struct errmsg *msg);
 
 /* Say on standard error how many inodes have kept their encryption, if any. */

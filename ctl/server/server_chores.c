@@ -49,7 +49,8 @@ static int run_chores(const struct child *child)
 {
     struct server_disks *disks = child->context;
 
-    if (server_tasks_has_mirror_wish(disks) && !succeeds(disks, TASK_MIRROR)) {
+    if (server_tasks_has_mirror_wish(disks) &&
+        !succeeds(disks, TASK_COMPLETE_MIRROR)) {
         return EXIT_FAILURE;
     }
     for (size_t i = 0; i < disks->n; i++) {

@@ -10,6 +10,6 @@ struct server_chores {
 };
 
 /* After each change of the nodes, start a child that completes a mirror
- * (TASK_MIRROR) and deletes the replicas that are no longer needed. */
+ * and deletes the replicas that are no longer needed. */
 void server_chores_follow(struct server_chores *chores,
                           struct server_nodes *nodes);

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/admin/map_change.h"
@@ -34,11 +35,13 @@
 #define PAUSE_MS  200
 #define STATUS_MS 3000
 /* After this, the task reports what it waits for, and a quorum is enough. */
-#define PATIENCE_MS    20000
-#define CHECK_MS       10000 /* for the shards to locate their blocks */
-#define STUCK_MS       2000
-#define HEALTH_PAUSE_S 5
+#define PATIENCE_MS     20000
+#define CHECK_MS        10000 /* for the shards to locate their blocks */
+#define REPETITIONS_MAX 3u
+#define STUCK_MS        2000
+#define HEALTH_PAUSE_S  5
 
+/* It is empty until every file has been told to convert. */
 #define MIRROR_WISH "make-mirror"
 
 struct task {
@@ -561,9 +564,10 @@ static int make_mirror(struct task *task, struct errmsg *msg)
 {
     const char *wish = find_mirror_wish(task->disks);
     Gabion__SetSetting policy = GABION__SET_SETTING__INIT;
+    struct stat status;
     int rc = 0;
 
-    if (wish == NULL) {
+    if (wish == NULL || (stat(wish, &status) == 0 && status.st_size > 0)) {
         return 0;
     }
     policy.setting = GABION__SETTING__SETTING_POLICY;
@@ -576,9 +580,35 @@ static int make_mirror(struct task *task, struct errmsg *msg)
         rc = await(task, has_redundant_default, msg);
     }
     if (rc == 0) {
-        rc = cluster_policy_protect(&task->call, msg);
+        rc = cluster_policy_protect(&task->call, false, msg);
     }
-    return rc == 0 ? server_files_remove(wish, msg) : rc;
+    return rc == 0 ? node_files_put(wish, "begun\n", msg) : rc;
+}
+
+/* A client that has yet to learn the new default writes single copies, also
+ * into files that the conversion has passed. So it is repeated while any
+ * remain. */
+static int complete_mirror(struct task *task, struct errmsg *msg)
+{
+    const struct repair_status *repair = &task->status.repair;
+    const char *wish = find_mirror_wish(task->disks);
+    unsigned n_repeated = 0;
+    int rc = make_mirror(task, msg);
+
+    while (rc == 0 && wish != NULL) {
+        (void)sleep(HEALTH_PAUSE_S << n_repeated);
+        if (!refresh(task, msg) || repair->n_unchecked_shards +
+                                           repair->n_searching_shards +
+                                           repair->n_rewrite >
+                                       0) {
+            continue;
+        }
+        if (repair->outdated_policy == 0 || n_repeated++ == REPETITIONS_MAX) {
+            return server_files_remove(wish, msg);
+        }
+        rc = cluster_policy_protect(&task->call, true, msg);
+    }
+    return rc;
 }
 
 /* ------------------------------------------------------------------ access */
@@ -782,6 +812,7 @@ static int run_on_cluster(struct server_disks *disks,
         [TASK_DECLARE_DEAD] = { is_serving, declare_dead },
         [TASK_MEASURE] = { is_serving, measure_disk },
         [TASK_MIRROR] = { can_mirror, make_mirror },
+        [TASK_COMPLETE_MIRROR] = { can_mirror, complete_mirror },
         [TASK_AWAIT_HEALTH] = { has_map, await_health },
     };
     struct task task = { .disks = disks, .shared = shared };

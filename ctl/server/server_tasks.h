@@ -33,6 +33,8 @@ enum server_task_kind {
     TASK_MEASURE,
     /* Wait likewise, and give all data two copies if that has been wished. */
     TASK_MIRROR,
+    /* These can take days. */
+    TASK_COMPLETE_MIRROR,
     TASK_AWAIT_HEALTH,
 };
 
@@ -62,8 +64,9 @@ struct server_task {
  * at any point, and repeated. */
 void server_tasks_run(struct server_disks *disks, struct server_task *shared);
 
-/* Record that the only disk is to be mirrored, until TASK_MIRROR has succeeded;
- * or that it is not. Errors, described in `msg`: those of the filesystem */
+/* Record that the only disk is to be mirrored, until TASK_COMPLETE_MIRROR has
+ * succeeded; or that it is not. Errors, described in `msg`: those of the
+ * filesystem */
 MUST_CHECK int server_tasks_wish_mirror(struct server_disks *disks,
                                         bool is_wished,
                                         struct errmsg *msg);

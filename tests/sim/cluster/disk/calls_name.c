@@ -109,6 +109,22 @@ static int open_vnode(struct vnode *vnode, int flags)
     return descriptor_open(vnode, flags);
 }
 
+/* A power cut can bring back a second name. The checks of a database need the
+ * one by which it is used. */
+static void prefer_name(struct vnode *vnode, const char *path)
+{
+    const char *name = strrchr(path, '/');
+    const struct entry *entry =
+        name != NULL && S_ISREG(vnode->mode) && vnode->n_links > 1
+            ? vnode_entry(vnode->parent, name + 1)
+            : NULL;
+
+    if (entry != NULL && entry->vnode == vnode) {
+        free(vnode->name);
+        vnode->name = sim_format("%s", entry->name);
+    }
+}
+
 static int open_path(int dir, const char *path, int flags, va_list args)
 {
     int at_flags =
@@ -123,6 +139,9 @@ static int open_path(int dir, const char *path, int flags, va_list args)
         if (rc == 0 && (place.vnode == NULL || (flags & O_EXCL) != 0)) {
             rc = create(&place, S_IFREG | va_arg(args, mode_t));
         }
+    }
+    if (rc == 0) {
+        prefer_name(place.vnode, path);
     }
     return call_result("open", path,
                        rc == 0 ? open_vnode(place.vnode, flags) : rc);

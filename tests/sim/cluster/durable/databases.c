@@ -87,14 +87,13 @@ static void check_checkpoint(struct vnode *file,
             "a page is overwritten before its frame is sealed");
 }
 
-static void check_end_of_log(struct vnode *file)
+static void check_end_of_log(struct vnode *file, const struct vnode *log)
 {
     struct seal seal = kept_seal(file);
 
     report_count("durable.checkpoints");
-    require(file_beside(file, 0, "-wal")->size == 0 ||
-                kept_is_current(file, 0, file->size),
-            file, "its log is given up before its pages are kept");
+    require(log->size == 0 || kept_is_current(file, 0, file->size), file,
+            "its log is given up before its pages are kept");
     require(seal.n_frames == 0 || seal.is_retired, file,
             "its log is given up while the kept seal needs it");
 }
@@ -116,7 +115,7 @@ static void check_log_write(struct vnode *file,
         require(kept_is_current(log, 0, LOG_HEADER), file,
                 "old frames are overwritten before the new header is kept");
     } else {
-        check_end_of_log(file);
+        check_end_of_log(file, log);
     }
 }
 
@@ -164,7 +163,7 @@ void database_check_truncate(struct vnode *file, uint64_t size)
     struct vnode *main_file = main_file_of(file, "-wal");
 
     if (main_file != NULL && size == 0) {
-        check_end_of_log(main_file);
+        check_end_of_log(main_file, file);
     } else if (file_beside(file, 0, "-wal") != NULL) {
         uint8_t n_pages[sizeof(uint32_t)];
 
@@ -180,7 +179,7 @@ void database_check_unlink(struct vnode *file)
     struct vnode *main_file = main_file_of(file, "-wal");
 
     if (main_file != NULL) {
-        check_end_of_log(main_file);
+        check_end_of_log(main_file, file);
         kept_db_of(main_file)->unlinked = file->volume->disk->version + 1;
     }
 }

@@ -97,13 +97,15 @@ static bool is_command(const struct process *process)
     return strcmp(process->name, "gabion") == 0;
 }
 
+/* The disk may be a third one, which has been drained. */
 static void detach_in_trial(const struct drive *drive)
 {
     int64_t end_ns = now_ns() + CHANGE_NS;
     const struct process *command;
 
     while ((command = host_gabion("disk detach %s", drive->path))->status !=
-           0) {
+               0 &&
+           strstr(command->last_error, "needs to be detached") == NULL) {
         if (now_ns() > end_ns) {
             sim_fail("promise is broken", "either disk may fail, but: %s",
                      command->last_error);
