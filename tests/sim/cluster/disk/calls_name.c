@@ -110,7 +110,7 @@ static int open_vnode(struct vnode *vnode, int flags)
 }
 
 /* A power cut can bring back a second name. The checks of a database need the
- * one by which it is used. */
+ * final one. */
 static void prefer_name(struct vnode *vnode, const char *path)
 {
     const char *name = strrchr(path, '/');
@@ -119,7 +119,8 @@ static void prefer_name(struct vnode *vnode, const char *path)
             ? vnode_entry(vnode->parent, name + 1)
             : NULL;
 
-    if (entry != NULL && entry->vnode == vnode) {
+    if (entry != NULL && entry->vnode == vnode &&
+        strstr(name, ".new") == NULL) {
         free(vnode->name);
         vnode->name = sim_format("%s", entry->name);
     }
