@@ -5,9 +5,6 @@ ctl_sources = files(
   'cluster_command.c',
   'cluster_policy.c',
   'create.c',
-  'disk.c',
-  'disk_change.c',
-  'disk_server.c',
   'durability_command.c',
   'host_setup.c',
   'identities.c',
@@ -33,6 +30,7 @@ subdir('dashboard')
 subdir('notify')
 subdir('watch')
 subdir('server')
+subdir('disk')
 
 ctl_lib = static_library('ctl', ctl_sources, dependencies: [cli, jansson, microhttpd])
 ctl = declare_dependency(link_with: ctl_lib, dependencies: [cli, jansson])

@@ -19,7 +19,7 @@ node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,feed,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 commands=(cli cli/{output,admin})
-tool=(ctl/{util,host,setup,tree,tree/trash,status,fsck,dashboard,notify,watch} ctl ctl/server)
+tool=(ctl/{util,host,setup,tree,tree/trash,status,fsck,dashboard,notify,watch} ctl ctl/server ctl/disk)
 transfer=(transfer/{stream,diff,apply,convert,carry,send,receive,store,archive,extract,mirror} transfer)
 
 sources() {
@@ -79,7 +79,7 @@ complain "$(grep -rnE '\b(mkdir|mknod|symlink|link|unlink|rename|fchown|fchmod)a
     storaged/extract transfer/extract || true)" 'write local trees with common/local_tree.h'
 
 # Only the modules that change or save a file's pending data see inside struct file.
-complain "$(sources | grep -vE '^(tests/|client/file/file(_(change|flush|handover|promise|record|state|write))?\.c)' |
+complain "$(sources | grep -vE '^(tests/|client/file/(file(_(change|flush|handover|promise|record|state|write))?|flush_inherited)\.c)' |
     xargs grep -HnF '"client/file/file_impl.h"' || true)" \
     'struct file is opaque here: use file_view.h, file_order.h or file_state.h'
 

@@ -376,9 +376,8 @@ static int move_to_better(struct spread *spread,
     return put(spread, shard, place, best);
 }
 
-/* Prefer the better member that leads the fewest shards to a crowded or slow
- * leader. */
-static void lead_from_better(struct spread *spread, Gabion__Shard *shard)
+/* Prefer the fast member that leads the fewest shards to a slow leader. */
+static void lead_from_fast(struct spread *spread, Gabion__Shard *shard)
 {
     struct holder *old = find(spread, shard->replica[0]);
     struct holder *best = old;
@@ -388,7 +387,7 @@ static void lead_from_better(struct spread *spread, Gabion__Shard *shard)
     for (size_t i = 1; i < shard->n_replica; i++) {
         struct holder *member = find(spread, shard->replica[i]);
 
-        if (is_gain(old, member) &&
+        if (member->is_fast && !old->is_fast &&
             (place == 0 || member->n_led < best->n_led)) {
             best = member;
             place = i;
@@ -412,7 +411,7 @@ static int improve_disks(struct spread *spread, Gabion__Shard *shard)
     for (size_t place = shard->n_replica; place > 0 && rc == 0; place--) {
         rc = move_to_better(spread, shard, place - 1);
     }
-    lead_from_better(spread, shard);
+    lead_from_fast(spread, shard);
     return rc;
 }
 

@@ -42,6 +42,20 @@ static bool can_damage(const struct vnode *file, uint64_t offset)
            page->newer == NULL && !page->is_bad;
 }
 
+/* The bits of a byte that are wrong. To flip one again would repair it. */
+static uint8_t find_flipped(const struct vnode *file, uint64_t offset)
+{
+    uint8_t bits = 0;
+
+    for (const struct damage *d = file->volume->disk->damages; d != NULL;
+         d = d->next) {
+        bits |= d->vnode == file && d->type == DAMAGE_ROT && d->offset == offset
+                    ? d->bit
+                    : 0;
+    }
+    return bits;
+}
+
 static struct damage *inflict(struct vnode *file,
                               enum damage_type type,
                               uint64_t offset)
@@ -62,6 +76,10 @@ static struct damage *inflict(struct vnode *file,
         .vnode = file,
         .bit = (uint8_t)(1u << rng_below(&disk->rng, 8)),
     };
+    for (int i = 0; i < 8 && (find_flipped(file, offset) & damage->bit) != 0;
+         i++) {
+        damage->bit = (uint8_t)(damage->bit << 1 | damage->bit >> 7);
+    }
     damage->kind = file_kind_of(damage->path);
     disk->damages = damage;
     disk->harmed_kinds |= damage->kind;

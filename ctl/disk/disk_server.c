@@ -1,4 +1,4 @@
-#include "ctl/disk_server.h"
+#include "ctl/disk/disk_server.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -7,7 +7,7 @@
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/config.h"
-#include "ctl/disk_change.h"
+#include "ctl/disk/disk_change.h"
 #include "ctl/host/host_control.h"
 #include "ctl/host/host_mounts.h"
 #include "ctl/server/server_files.h"

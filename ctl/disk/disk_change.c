@@ -1,4 +1,4 @@
-#include "ctl/disk_change.h"
+#include "ctl/disk/disk_change.h"
 
 #include <errno.h>
 #include <sys/statvfs.h>
