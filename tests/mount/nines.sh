@@ -45,7 +45,7 @@ s3 photos/cat -T "$work/cat"
 
 echo "a rebuild is measured, and a restart keeps its rate"
 gabion repair >/dev/null
-gabion disk replace "$PWD/d4" "$PWD/d5"
+gabion disk replace "$PWD/d4" "$PWD/d5" --rebuild
 await_status "code == 0 and s['durability']['codings'][0]['rebuild_measured_bytes'] > 0"
 stop
 start d{1,2,3,5} --dashboard no --nines 30
