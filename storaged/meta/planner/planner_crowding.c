@@ -13,7 +13,11 @@
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/planner/planner_internal.h"
 
-#define PAUSE_MS   1000
+/* Between queries. One class of disks can fill up much faster than all disks.
+ */
+#define PAUSE_MS         20000
+#define CLASSES_PAUSE_MS 1000
+
 #define SAMPLE_MAX 16u /* nodes that are queried at a time */
 
 /* A node is crowded below a fiftieth of its disk, within these limits. That is
@@ -98,6 +102,16 @@ static void decide(struct planner *planner,
     crowding->held_until_ms = now_ms + crowding->hold_ms;
 }
 
+static int64_t choose_pause_ms(const struct cluster_map *map)
+{
+    for (uint32_t i = DISK_CLASS_HDD; i < DISK_CLASSES; i++) {
+        if (map->classes[i].n_assigned > 0) {
+            return CLASSES_PAUSE_MS;
+        }
+    }
+    return PAUSE_MS;
+}
+
 void planner_crowding_watch(struct planner *planner,
                             const struct cluster_map *map)
 {
@@ -107,7 +121,7 @@ void planner_crowding_watch(struct planner *planner,
     bool has_refuge = false;
 
     if (map->feature_level < FEATURE_LEVEL_NARROW ||
-        clock_mono_ms() < crowding->due_ms) {
+        clock_mono_ms() < crowding->queried_ms + choose_pause_ms(map)) {
         return;
     }
     for (size_t i = 0; i < map->n_nodes && sample.n < SAMPLE_MAX; i++) {
@@ -132,5 +146,5 @@ void planner_crowding_watch(struct planner *planner,
             }
         }
     }
-    crowding->due_ms = clock_mono_ms() + PAUSE_MS;
+    crowding->queried_ms = clock_mono_ms();
 }

@@ -65,7 +65,7 @@ extern const struct shard_job_type balancer_job;
 
 struct planner_crowding {
     size_t next_index; /* of the next node to query */
-    int64_t due_ms;
+    int64_t queried_ms;
     int64_t
         ended_ms; /* when a node last ceased to be crowded; 0: one is again */
     int64_t hold_ms, held_until_ms; /* no node ceases to be before then */
