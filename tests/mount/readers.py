@@ -81,7 +81,8 @@ def follow(kind, way, prepare, stop, history):
         value = kind.read(way, value)
         if history is not None:
             history.append(linear.Call(
-                begin, time.monotonic(), lambda _, state, value=value: [(None, state)] * (state == value),
+                begin, time.monotonic(),
+                lambda _, state, value=value: [(None, state)] * (state == value),
                 True, f"{type(way).__name__} {prepare.__name__} has read {value}"))
         time.sleep(random.uniform(0, 0.004))
 
@@ -91,7 +92,8 @@ def change(kind, path, history):
         for value in range(1, N_CHANGES + 1):
             begin = time.monotonic()
             kind.change(file.fileno(), value)
-            history.append(linear.Call(begin, time.monotonic(), lambda _, __, value=value: [(None, value)]))
+            history.append(
+                linear.Call(begin, time.monotonic(), lambda _, __, value=value: [(None, value)]))
             time.sleep(random.uniform(0, 0.02))
 
 
@@ -102,10 +104,12 @@ def check(kind, name, strict, lagging, is_busy):
     readers = [(way(os.open(HERE / name, os.O_RDWR)), prepare, history if is_strict else None)
                for group, is_strict in ((strict, True), (lagging, False)) for way, prepare in group]
     notes = os.open(HERE / name, os.O_WRONLY)
-    chores = [lambda: os.stat(HERE / name), lambda: [entry.stat() for entry in os.scandir(HERE)]] * is_busy
+    chores = [lambda: os.stat(HERE / name),
+              lambda: [entry.stat() for entry in os.scandir(HERE)]] * is_busy
     chores += [lambda: os.pwrite(notes, b"alive", NOTES_AT)] * (is_busy and kind is Table)
     with concurrent.futures.ThreadPoolExecutor(len(readers) + len(chores) + 1) as pool:
-        jobs = [pool.submit(follow, kind, way, prepare, stop, calls) for way, prepare, calls in readers]
+        jobs = [pool.submit(follow, kind, way, prepare, stop, calls)
+                for way, prepare, calls in readers]
         jobs += [pool.submit(keep_busy, stop, chore) for chore in chores]
         try:
             change(kind, THERE / name, history)

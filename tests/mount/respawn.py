@@ -187,7 +187,8 @@ def drafts(here, there):
             stop.wait(3.5 if n % 20 == 19 else 0.02)
             if n % 2:
                 os.fsync(file)
-            call("linkat", AT_FDCWD, b"/proc/self/fd/%d" % file.fileno(), AT_FDCWD, bytes(here / "done"), FOLLOW)
+            call("linkat", AT_FDCWD, b"/proc/self/fd/%d" % file.fileno(),
+                 AT_FDCWD, bytes(here / "done"), FOLLOW)
         assert ((here if n % 3 else there) / "done").read_bytes() == data
         (here / "done").unlink()
 
@@ -304,7 +305,8 @@ def kill_for_memory(pid):
     hog = processes.Process(target=take_memory, args=(int(pid),))
     hog.start()
     hog.join()
-    assert select.select([ended], [], [], 120)[0] or PID_FILE.read_text() != pid, "the client has survived"
+    assert select.select([ended], [], [], 120)[0] or PID_FILE.read_text() != pid, \
+        "the client has survived"
     os.close(ended)
 
 
@@ -342,7 +344,8 @@ def start(workload):
 def main():
     workloads = [rsync, mv, git, names, edits, sqlite, sqlite_wal, shared_counter, leased_counter,
                  appends, copies, mappings, drafts]
-    kinds = [kill_plainly, kill_in_outage, kill_for_memory if os.environ["MEMORY_GROUP"] else kill_plainly]
+    kinds = [kill_plainly, kill_in_outage,
+             kill_for_memory if os.environ["MEMORY_GROUP"] else kill_plainly]
     chosen = sys.argv[6:]
     running = [start(work) for work in workloads if work.__name__ in chosen or not chosen]
     random.seed(SEED)

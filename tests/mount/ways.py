@@ -53,7 +53,8 @@ class Aio(Asynchronous):
         call(self.SETUP, 1, ctypes.addressof(self.context))
 
     def read(self, offset, size):
-        block = ctypes.create_string_buffer(struct.pack("20xIQQq16x", self.fd, self.address, size, offset))
+        block = ctypes.create_string_buffer(
+            struct.pack("20xIQQq16x", self.fd, self.address, size, offset))
         pointer, event = ctypes.c_void_p(ctypes.addressof(block)), (ctypes.c_int64 * 4)()
         call(self.SUBMIT, self.context.value, 1, ctypes.addressof(pointer))
         call(self.GET_EVENTS, self.context.value, 1, 1, ctypes.addressof(event), 0)
@@ -74,10 +75,12 @@ class Uring(Asynchronous):
         self.entry = mmap.mmap(self.ring, 64, offset=self.ENTRIES_OFFSET)
 
     def read(self, offset, size):
-        struct.pack_into("B3xiQQI", self.entry, 0, self.OP_READ, self.fd, offset, self.address, size)
+        struct.pack_into(
+            "B3xiQQI", self.entry, 0, self.OP_READ, self.fd, offset, self.address, size)
         struct.pack_into("I", self.rings, self.tail, self.n + 1)
         call(self.ENTER, self.ring, 1, 1, 1, 0, 0)
-        result, = struct.unpack_from("i", self.rings, self.results + 16 * (self.n % self.n_results) + 8)
+        result, = struct.unpack_from(
+            "i", self.rings, self.results + 16 * (self.n % self.n_results) + 8)
         self.n += 1
         struct.pack_into("I", self.rings, self.head, self.n)
         return self.buffer[:checked(result)]
@@ -106,7 +109,8 @@ class Splice(Read):
 class CopyRange(Read):
     def __init__(self, fd):
         super().__init__(fd)
-        self.target = tempfile.TemporaryFile(dir=os.path.dirname(os.readlink(f"/proc/self/fd/{fd}")))
+        self.target = tempfile.TemporaryFile(
+            dir=os.path.dirname(os.readlink(f"/proc/self/fd/{fd}")))
 
     def read(self, offset, size):
         target = self.target.fileno()
@@ -118,11 +122,13 @@ class Mapping(Read):
 
     def __init__(self, fd):
         super().__init__(fd)
-        self.address = libc.mmap(None, ctypes.c_size_t(SIZE_MAX), mmap.PROT_READ, mmap.MAP_SHARED, fd, ctypes.c_long(0))
+        self.address = libc.mmap(
+            None, ctypes.c_size_t(SIZE_MAX), mmap.PROT_READ, mmap.MAP_SHARED, fd, ctypes.c_long(0))
         self.target = os.memfd_create("target")
 
     def read(self, offset, size):
-        n = libc.pwrite(self.target, ctypes.c_void_p(self.address + offset), ctypes.c_size_t(size), ctypes.c_long(0))
+        n = libc.pwrite(
+            self.target, ctypes.c_void_p(self.address + offset), ctypes.c_size_t(size), ctypes.c_long(0))
         return os.pread(self.target, max(n, 0), 0).rstrip(b"\0")
 
 

@@ -51,7 +51,8 @@ RELEVANT_CODE = re.compile(r'Gabion__Saved|SAVED_(NEW|ADD)|\bsaved(->|\.\w)|^ +s
 NOT_RECORDED = 'passes through an upgrade, but is not in the ledger'
 ADVICE = '''
 A mount passes to a new process at an upgrade and after a crash. If the kernel, a shard or a program
-relies on this state, add a field to proto/handover.proto, and save, record and load it. Otherwise put the
+relies on this state, add a field to proto/handover.proto, and save, record and load it.
+Otherwise put the
 reason after its name, as in `unsigned n_misses HINT;`. client/ledger/handover_marks.h lists them.
 See "Adding state to the client" in CONTRIBUTING.md.'''
 
