@@ -174,17 +174,19 @@ static void return_shard(const struct atime_writer_config *config,
     Gabion__NoteReads body = GABION__NOTE_READS__INIT;
     Gabion__Op op = session_op(&body.base);
     struct session_result result;
+    size_t n_due = 0;
 
     for (size_t i = 0; i < n; i++) {
         if (take_return(config, read[i])) {
-            inos[body.n_ino++] = inode_number(read[i]);
-            times[body.n_atime_ns++] = inode_info(read[i]).read_ns;
+            inos[n_due] = inode_number(read[i]);
+            times[n_due++] = inode_info(read[i]).read_ns;
         }
     }
     body.ino = inos;
     body.atime_ns = times;
+    body.n_ino = body.n_atime_ns = n_due;
     body.tier = GABION__TIER__TIER_HOT;
-    if (body.n_ino > 0) {
+    if (n_due > 0) {
         int rc = session_submit(config->session, inos[0], &op, &result);
 
         session_result_clear(&result);

@@ -87,7 +87,7 @@ static int list(const char *path,
                 struct arena *arena,
                 struct dirent ***ret_entries)
 {
-    int n = scandir(path, ret_entries, is_entry, NULL);
+    int n = scandir(path, ret_entries, is_entry, alphasort);
 
     if (n < 0) {
         return -errno;

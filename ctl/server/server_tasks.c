@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "cli/admin/map_change.h"
@@ -596,7 +597,8 @@ static int complete_mirror(struct task *task, struct errmsg *msg)
     int rc = make_mirror(task, msg);
 
     while (rc == 0 && wish != NULL) {
-        (void)sleep(HEALTH_PAUSE_S << n_repeated);
+        (void)nanosleep(
+            &(struct timespec){ .tv_sec = HEALTH_PAUSE_S << n_repeated }, NULL);
         if (!refresh(task, msg) || repair->n_unchecked_shards +
                                            repair->n_searching_shards +
                                            repair->n_rewrite >
@@ -778,7 +780,7 @@ static int finish(struct task *task, struct errmsg *msg)
 static int await_health(struct task *task, struct errmsg *msg)
 {
     while (!refresh(task, msg) || task->status.redundancy != HEALTH_GOOD) {
-        (void)sleep(HEALTH_PAUSE_S);
+        (void)nanosleep(&(struct timespec){ .tv_sec = HEALTH_PAUSE_S }, NULL);
     }
     return 0;
 }

@@ -128,7 +128,8 @@ class Mapping(Read):
 
     def read(self, offset, size):
         n = libc.pwrite(
-            self.target, ctypes.c_void_p(self.address + offset), ctypes.c_size_t(size), ctypes.c_long(0))
+            self.target, ctypes.c_void_p(self.address + offset), ctypes.c_size_t(size),
+            ctypes.c_long(0))
         return os.pread(self.target, max(n, 0), 0).rstrip(b"\0")
 
 

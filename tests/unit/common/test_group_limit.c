@@ -38,10 +38,10 @@ START_TEST(the_lowest_limit_above_the_process_counts)
         "cd sys/fs/cgroup && set -- %s && while [ $# -gt 0 ]; do "
         "mkdir -p $(dirname $1) && echo $2 >$1 && shift 2 || exit; done",
         root, rows[_i].groups, rows[_i].files);
-    ck_assert_int_eq(system(command), 0);
+    ck_assert_int_eq(system(command), 0); /* NOLINT: one thread */
     limit = group_memory_limit(root);
     (void)snprintf(command, sizeof command, "rm -r %s", root);
-    ck_assert_int_eq(system(command), 0);
+    ck_assert_int_eq(system(command), 0); /* NOLINT: one thread */
     ck_assert_uint_eq(limit, rows[_i].limit);
 }
 END_TEST

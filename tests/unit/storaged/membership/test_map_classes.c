@@ -207,7 +207,7 @@ START_TEST(a_failure_domain_outranks_a_class)
     rearrange();
     ck_assert_uint_eq(count_homes(DISK_CLASS_SSD, 4) +
                           count_homes(DISK_CLASS_SSD, 7),
-                      2 * ALL);
+                      (size_t)2 * ALL);
 }
 END_TEST
 
