@@ -24,7 +24,7 @@ static struct server_disk *get_disk(size_t index, bool is_added)
 static void restart(void)
 {
     server_disks_close(&disks);
-    disks = (struct server_disks){ .record_lock = -1 };
+    disks = (struct server_disks){ .record_lock = -1, .file_watch = -1 };
 }
 
 static void open_record(void)
@@ -42,7 +42,7 @@ static void replace_twice(void)
     make_hosts(3);
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread */
     ck_assert_int_eq(setenv("XDG_STATE_HOME", dir, 1), 0);
-    disks = (struct server_disks){ .record_lock = -1 };
+    disks = (struct server_disks){ .record_lock = -1, .file_watch = -1 };
     open_record();
     server_state_expect(&disks, get_disk(0, false), 1);
     server_state_expect(&disks, get_disk(1, true), 1);
