@@ -42,8 +42,13 @@ expect_hidden() {
     expect_error "No such file" env GABION_IDENTITY="$work/$1.pem" "${trespass[@]}" block "$2"
 }
 
+is_gone() {
+    [[ $("${trespass[@]}" layout "$1" 2>&1) == *"No such file"* ]]
+}
+
 up_and_mount --tls
 be_admin
+trespass=("$build/tests/cluster/trespass" "127.0.0.1:$((port + 1))")
 mkdir "$work/other" "$mnt/top"
 add_client former --path /former
 add_client whole
@@ -51,9 +56,12 @@ gabion volume create /top/kept
 write_files "$mnt/top/kept"
 gabion snapshot create /top before
 gabion backup "$work/backup" >/dev/null
+former_root=$("${trespass[@]}" name 1 former)
 gabion client remove former
 gabion client remove whole
 rm -r "$mnt/former" "$mnt/top/kept"
+# A census that still finds the removed root keeps the volume's number.
+wait_until 60 is_gone "$former_root" || fail "the root of the removed volume stays"
 gabion volume create /outer
 
 workers=()
@@ -96,7 +104,6 @@ if is_long_form; then
 fi
 
 echo "its tenant gets no block that a restore has left under the same number"
-trespass=("$build/tests/cluster/trespass" "127.0.0.1:$((port + 1))")
 MOUNT_OPTIONS=legacy_inode_numbers
 remount
 write_files "$mnt/former"
