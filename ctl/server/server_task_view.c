@@ -1,0 +1,172 @@
+#include "ctl/server/server_task_view.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "cluster/calls/cluster_client.h"
+#include "common/clock.h"
+#include "common/feature.h"
+#include "common/thread/backoff.h"
+#include "ctl/status/status_disks.h"
+
+#define STATUS_MS 3000
+
+/* ------------------------------------------------------------------- nodes */
+
+static bool is_on_host(const struct task *task, const struct cluster_node *node)
+{
+    char host[RPC_TARGET_SIZE_MAX];
+
+    if (node == NULL) {
+        return false;
+    }
+    rpc_address_host(node->address, host);
+    return strcasecmp(host, task->disks->host) == 0 ||
+           rpc_address_is_loopback(node->address);
+}
+
+/* The map has the former address of a node that was down during a move. */
+bool task_is_here(const struct task *task, const struct cluster_node *node)
+{
+    return is_on_host(task, node) ||
+           is_on_host(task, cluster_map_node(task->conf, node->id));
+}
+
+bool task_lacks_disk(const struct task *task, const struct cluster_node *node)
+{
+    return task_is_here(task, node) &&
+           server_disks_find(task->disks, node->id) == NULL;
+}
+
+/* ----------------------------------------------------------------- waiting */
+
+/* Whether the map has the disk and the address of each node that runs here. */
+static bool are_registered(const struct task *task)
+{
+    const struct cluster_map *map = task->call.map;
+
+    for (size_t i = 0; i < task->disks->n; i++) {
+        const struct server_disk *disk = &task->disks->list[i];
+        const struct cluster_node *node = cluster_map_node(map, disk->node);
+
+        if (disk->state == DISK_ACTIVE &&
+            (node == NULL || node->incarnation == 0 ||
+             !task->status.nodes[node - map->nodes].up ||
+             task->status.nodes[node - map->nodes].is_new ||
+             strcmp(node->address, disk->address) != 0)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Whether the cluster has the feature level of this release, and a pair its
+ * second replicas. That is certain to come only while all nodes run here. */
+static bool is_complete(const struct task *task)
+{
+    const struct cluster_map *map = task->call.map;
+    size_t n_voters = map->n_nodes == 2 && map->n_replicas > 1 ? 2 : 1;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (server_disks_find(task->disks, map->nodes[i].id) == NULL) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < map->n_shards; i++) {
+        const Gabion__ShardStatsReply *reply =
+            task->status.shards[i].leader->reply;
+
+        if (task->status.shards[i].leader->n_voters < n_voters ||
+            !reply->settled) {
+            return false;
+        }
+    }
+    return map->feature_level == FEATURE_LEVEL_MAX;
+}
+
+bool task_has_map(const struct task *task, bool is_patient)
+{
+    (void)is_patient;
+    return task->call.map->version > 1;
+}
+
+bool task_has_quorum(const struct task *task, bool is_patient)
+{
+    (void)is_patient;
+    for (size_t i = 0; i < task->status.n_shards; i++) {
+        if (task->status.shards[i].leader == NULL) {
+            return false;
+        }
+    }
+    return task->call.map->version > 1;
+}
+
+/* A new cluster accepts no data before it is complete. */
+bool task_is_serving(const struct task *task, bool is_patient)
+{
+    bool is_first = task->disks->is_new && task->shared->kind == TASK_FINISH;
+
+    return task_has_quorum(task, is_patient) &&
+           ((!is_patient && !is_first) ||
+            (are_registered(task) && is_complete(task)));
+}
+
+/* The map comes from the seeds, because its own addresses may be former ones.
+ */
+bool task_refresh(struct task *task, struct errmsg *why)
+{
+    struct tree_call *call = &task->call;
+    const struct cluster_query query = { .seeds =
+                                             (const char *const *)call->seeds,
+                                         .n_seeds = call->n_seeds,
+                                         .cluster = task->disks->cluster,
+                                         .deadline_ms =
+                                             clock_mono_ms() + STATUS_MS };
+
+    status_clear(&task->status);
+    cluster_map_unref(call->map);
+    call->map = NULL;
+    if (call->rpc == NULL &&
+        cluster_client_new(call->identity, &call->rpc, why) != 0) {
+        return false;
+    }
+    if (cluster_client_get_map(call->rpc, &query, &call->map, why) != 0 ||
+        status_collect(call->rpc, call->map, clock_mono_ms() + STATUS_MS,
+                       &task->status) != 0) {
+        return false;
+    }
+    status_describe_health(&task->status, why);
+    return true;
+}
+
+/* status_warning_cb */
+static void print_warning(const char *warning, void *file)
+{
+    (void)fprintf(file, "warning: %s\n", warning);
+}
+
+int task_await(struct task *task, task_condition_fn *is_met, struct errmsg *msg)
+{
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + TASK_PATIENCE_MS, TASK_PAUSE_MS);
+    struct errmsg why = { "" };
+    bool is_patient = true;
+
+    while (!task_refresh(task, &why) || !is_met(task, is_patient)) {
+        if (clock_mono_ms() > task->shared->deadline_ms) {
+            errmsg_set(msg, "the cluster is not serving: %s", why.text);
+            return -ETIMEDOUT;
+        }
+        if (backoff_wait(&backoff) == 0) {
+            continue;
+        }
+        (void)fprintf(stderr, "waiting for the cluster: %s\n", why.text);
+        if (is_patient && task->status.map != NULL) {
+            status_disks_warn_down(&task->status, print_warning, stderr);
+        }
+        backoff =
+            backoff_until(clock_mono_ms() + TASK_PATIENCE_MS, TASK_PAUSE_MS);
+        is_patient = false;
+    }
+    return 0;
+}
