@@ -247,7 +247,7 @@ static int refuse(const struct cluster_status *status,
             msg,
             "some data is only on disks that are down, and may be on that of "
             "node %" PRIu32
-            ": bring them back or, if this one is gone for good, add --yes",
+            ": bring them back or, if this one is permanently lost, add --yes",
             change->node);
         return -ENODATA;
     }

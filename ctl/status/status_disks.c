@@ -167,7 +167,7 @@ static void warn_of_disk(const struct node_status *node,
     report(warning.text, context);
     if (remedies->can_replace) {
         errmsg_set(&warning,
-                   "if it is gone for good%s, mount an empty disk there and "
+                   "if it is permanently lost%s, mount an empty disk there and "
                    "run 'gabion disk replace %s%s'",
                    remedies->replace_option[0] != '\0'
                        ? ", with the data that only it has"

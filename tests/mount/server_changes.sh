@@ -81,7 +81,7 @@ cut_power() {
     launch "${listed[@]}" --dashboard no
 }
 
-# The disk is gone for good if the command has said that one may fail. Otherwise it is mounted again.
+# The disk is lost permanently if the command has said that one may fail. Otherwise it is mounted again.
 fail_disk() {
     kill_disk "$1"
     unplug "$1"

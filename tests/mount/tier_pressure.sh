@@ -41,7 +41,7 @@ await_status 'all(replica["node"] <= 3 for replica in s["shards"][0]["replicas"]
 echo "files that are open or often read return from the cold tier, and a scanned one does not"
 for name in open busy scanned; do gabion tier "$mnt/t/$name" --cold --wait >/dev/null; done
 cmp "$work/data" "$mnt/t/scanned"
-sleep 1000 3<"$mnt/t/open" &
+sleep 1000 3<"$mnt/t/open" & # holds the file open until it is killed below
 loads+=($!)
 while dd if="$mnt/t/busy" of=/dev/null bs=64k count=1 iflag=direct status=none; do sleep 0.5; done &
 loads+=($!)
