@@ -23,11 +23,25 @@ install "$top/tests/install/guest_init.sh" "$control/initrd/init"
 (cd "$control/initrd" && find . | cpio --quiet -o -H newc) >"$control/initrd.cpio"
 mkfifo "$control"/commands.{in,out}
 
+# Some hosts have a /dev/kvm that runs only kernels made for it, such as that of PVM, and QEMU then stops without exiting.
+# The trial boots without a root, so a kernel that runs to its end says so within a second or two.
+kvm_runs_kernel() {
+    local line output qemu
+    [ "$machine" = "$(uname -m)" ] && [ -w /dev/kvm ] || return 1
+    exec {output}< <(exec timeout 30 "qemu-system-$machine" "${options[@]}" -accel kvm -cpu host -m 512M -nodefaults -display none \
+        -no-reboot -serial stdio -kernel "$folder/linux" -append "console=$console quiet panic=-1" </dev/null 2>&1)
+    qemu=$!
+    line=$(grep -a -m1 -E 'Unable to mount root|KVM internal error' <&"$output") || true
+    kill "$qemu" 2>/dev/null || true
+    exec {output}<&-
+    [[ $line == *'Unable to mount root'* ]]
+}
+
 case $machine in
 x86_64) options=(-machine pc) model=Westmere,+rdrand console=ttyS0 ;;
 aarch64) options=(-machine virt) model=cortex-a72 console=ttyAMA0 ;;
 esac
-if [ "$machine" = "$(uname -m)" ] && [ -w /dev/kvm ]; then
+if kvm_runs_kernel; then
     options+=(-accel kvm -cpu host -smp 2)
 elif [ $# -gt 3 ]; then
     options+=(-accel tcg -cpu "$model")
