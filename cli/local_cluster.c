@@ -12,6 +12,7 @@
 
 #include "cli/argument_values.h"
 #include "cli/node_files.h"
+#include "common/clock.h"
 #include "common/config/setting.h"
 #include "common/tls/authority.h"
 #include "common/tls/identity.h"
@@ -153,7 +154,7 @@ static char *find_node_identity(struct arena *arena)
         (void)closedir(dir);
     }
     if (newest.path != NULL &&
-        time(NULL) - newest.time > AUTHORITY_RENEWABLE_VALID_S / 2) {
+        clock_real_s() - newest.time > AUTHORITY_RENEWABLE_VALID_S / 2) {
         offer_renewed(&newest);
     }
     arena_defer(arena, free, newest.path);

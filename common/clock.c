@@ -119,6 +119,11 @@ int64_t clock_boot_ns(void)
     return read_ns(CLOCK_BOOTTIME);
 }
 
+int64_t clock_real_s(void)
+{
+    return clock_real_ns() / 1000000000;
+}
+
 int64_t clock_local_ns(void)
 {
     return read_ns(CLOCK_REALTIME);

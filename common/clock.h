@@ -37,6 +37,9 @@ bool clock_mutex_lock(pthread_mutex_t *lock, int64_t until_ms);
  * callers. */
 int64_t clock_real_ns(void);
 
+/* The same in seconds. */
+int64_t clock_real_s(void);
+
 /* This machine's wall clock (CLOCK_REALTIME), right or wrong. */
 int64_t clock_local_ns(void);
 

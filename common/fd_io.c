@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 /* A NULL `offset` selects the file position. */
@@ -146,4 +147,15 @@ int fd_sync_parent(const char *path)
     rc = fsync(fd) == 0 ? 0 : -errno;
     (void)close(fd);
     return rc;
+}
+
+int fd_lowest_free(void)
+{
+    int fd = eventfd(0, EFD_CLOEXEC);
+
+    if (fd < 0) {
+        return -errno;
+    }
+    (void)close(fd);
+    return fd;
 }

@@ -40,3 +40,7 @@ MUST_CHECK int fd_open_parent(const char *path);
 
 /* Sync the directory that contains `path`, to make a new name durable. */
 MUST_CHECK int fd_sync_parent(const char *path);
+
+/* Return the lowest descriptor that is not in use. Errors: -EMFILE and others
+ */
+MUST_CHECK int fd_lowest_free(void);

@@ -33,6 +33,7 @@ subdir('crypto')
 subdir('object')
 subdir('rpc')
 subdir('rpc/express')
+subdir('rpc/grpc')
 subdir('rpc/path')
 
 tsan_args = []

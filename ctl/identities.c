@@ -109,7 +109,7 @@ static const char *state_of(const struct cluster_admin *admin)
     if (admin->is_revoked) {
         return "revoked";
     }
-    return admin->certificate.ends_s <= time(NULL) ? "expired" : "valid";
+    return admin->certificate.ends_s <= clock_real_s() ? "expired" : "valid";
 }
 
 static json_t *to_json(const struct cluster_admin *admin)

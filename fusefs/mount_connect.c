@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/memory/group_limit.h"
+#include "common/rpc/express/express_budget.h"
 #include "fusefs/mount_impl.h"
 
 #include "client/api/fs_outage.h"
@@ -49,6 +50,7 @@ static int connect_once(struct mount *mount,
 {
     struct client_config config = options_client_config(mount->options);
 
+    express_budget_enable(mount->options->express);
     config.cache_size = cache_size;
     config.ledger = mount->ledger;
     config.repeats_connect = true; /* so that `hard` logs its reason too */

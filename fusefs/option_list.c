@@ -218,6 +218,8 @@ static const struct setting conf_rows[] = {
         "directory, or 'none'"),
     SETTING_TEXT("metrics", metrics, setting_set_metrics, "ADDRESS:PORT", "no",
         "serve Prometheus metrics"),
+    SETTING_CHOICE("express", express, setting_bool, "yes",
+        "open faster connections beside those of gRPC"),
     SETTING_CHOICE("log_level", log_level, setting_log_level, "info",
         "error, warn, info or debug"),
     SETTING_TEXT("log_file", log_file, set_path, "FILE", NULL,

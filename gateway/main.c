@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/clock_pause.h"
 #include "common/log.h"
+#include "common/rpc/express/express_budget.h"
 
 #include "gateway/backend.h"
 #include "gateway/options.h"
@@ -209,6 +210,7 @@ static int run(const struct gateway_options *options)
         return EXIT_STOPPED;
     }
     log_set_level(options->log_level);
+    express_budget_enable(options->express);
     block_signals();
     raise_descriptor_limit();
     if (clock_skip_pauses() != 0 || serve(options, &msg) != 0) {

@@ -146,6 +146,8 @@ static const struct setting rows[] = {
     SETTING_NUMBER("lifecycle_day", lifecycle_day_ms, setting_time,
         1, SETTING_TIME_MAX, "1d",
         "for tests: the length of a day in the lifecycle rules of all buckets"),
+    SETTING_CHOICE("express", express, setting_bool, "yes",
+        "open faster connections beside those of gRPC"),
     SETTING_CHOICE("log_level", log_level, setting_log_level, "info",
         "error, warn, info or debug"),
 };

@@ -33,6 +33,7 @@ struct gateway_options {
     int64_t shutdown_timeout_ms;
     int64_t upload_expiry_ms;
     int64_t lifecycle_day_ms;
+    bool express;
     enum log_level log_level;
     bool wants_help;
     bool wants_version;

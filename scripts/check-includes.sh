@@ -8,7 +8,7 @@ bad=0
 # A file may include headers of its own folder and of folders listed before it.
 # Folders joined by "+" form one layer, and may include each other.
 # Each program builds on the shared folders and on no other program.
-shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc+common/rpc/express,rpc/path} proto
+shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc+common/rpc/express+common/rpc/grpc,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health})
 library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,snapshot,feed,bulk,handover})
 mount=(fusefs/ops fusefs+fusefs/echo)

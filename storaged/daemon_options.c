@@ -264,6 +264,8 @@ static const struct setting rows[] = {
     SETTING_TEXT("metrics", metrics, set_metrics, "HOST:PORT", NULL,
         "where to serve Prometheus metrics, or 'no'; by default on loopback, "
         "at a port 10000 above the node's own"),
+    SETTING_CHOICE("express", express, setting_bool, "yes",
+        "open and accept faster connections beside those of gRPC"),
     SETTING_CHOICE("log_level", log_level, setting_log_level, "info",
         "error, warn, info or debug"),
 };

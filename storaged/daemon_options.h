@@ -69,6 +69,7 @@ struct daemon_options {
     char *metadata_record; /* owned: the same for `metadata` */
     bool has_metrics;      /* `metrics` has been set */
     char *metrics;         /* owned; NULL with has_metrics: disabled */
+    bool express;
     enum log_level log_level;
 };
 

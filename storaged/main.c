@@ -18,7 +18,9 @@
 #include "common/disk_outages.h"
 #include "common/log.h"
 #include "common/metrics_http.h"
-#include "common/rpc/express/express_accept.h"
+#include "common/rpc/express/express_budget.h"
+#include "common/rpc/grpc/rpc_accept.h"
+#include "common/rpc/grpc/rpc_self_check.h"
 #include "common/thread/worker.h"
 #include "common/tls/identity.h"
 #include "storaged/access/connection_limit.h"
@@ -34,7 +36,9 @@
 #include "storaged/node.h"
 #include "storaged/notify.h"
 #include "storaged/offline.h"
+#include "storaged/raft/raft_library.h"
 #include "storaged/server_step.h"
+#include "storaged/sql/sql_self_check.h"
 #include "storaged/state/data_dir.h"
 
 /* Exit statuses, as listed in --help. */
@@ -267,6 +271,7 @@ static int serve(const struct process *process,
     int rc = start_node(node, msg);
 
     if (rc == 0) {
+        rpc_self_check_warn(node_port(node), options->identity != NULL);
         metrics = start_metrics(node, options);
         if (process->restart.delay_ms > 0) {
             log_info("the node has started again node=%" PRIu32, options->id);
@@ -465,10 +470,17 @@ static int run_within_budget(const struct process *process,
                              struct cluster_map *map)
 {
     struct memory_budget budget;
+    struct errmsg msg = { "" };
     int rc = memory_budget_start(&budget, options->memory);
-    int status = rc == 0 ? run_node(process, options, map)
-                         : fail(EXIT_NODE, err_text(rc));
+    int status;
 
+    if (rc != 0) {
+        status = fail(EXIT_NODE, err_text(rc));
+    } else if (raft_library_check(&msg) != 0 || sql_self_check(&msg) != 0) {
+        status = fail(EXIT_CONFIG, msg.text);
+    } else {
+        status = run_node(process, options, map);
+    }
     memory_budget_stop(&budget);
     return status;
 }
@@ -530,6 +542,7 @@ static int run(const struct process *process,
         status = fail(EXIT_CONFIG, msg.text);
     } else {
         log_set_level(options.log_level);
+        express_budget_enable(options.express);
         status = command->action == DAEMON_RECOVER
                      ? recover_node(&options, map, command)
                      : run_within_budget(process, &options, map);
@@ -537,33 +550,6 @@ static int run(const struct process *process,
     cluster_map_unref(map);
     daemon_options_clear(&options);
     return status;
-}
-
-/* Replaces accept4(2) for the libraries of this program. gRPC 1.51 has no
- * connection limit and no way to refuse a connection, and after a single EMFILE
- * it never accepts again (its issue 20418). Nor can it share its port. */
-int limited_accept(int listener,
-                   struct sockaddr *ret_address,
-                   socklen_t *address_size,
-                   int flags) __asm__("accept4");
-
-int limited_accept(int listener,
-                   struct sockaddr *ret_address,
-                   socklen_t *address_size,
-                   int flags)
-{
-    int fd;
-
-    do {
-        fd =
-            connection_limit_accept(listener, ret_address, address_size, flags);
-    } while (fd >= 0 && express_accept(listener, fd));
-
-    if (fd < 0) {
-        errno = -fd;
-        return -1;
-    }
-    return fd;
 }
 
 int main(int argc, char **argv)
@@ -600,6 +586,7 @@ int main(int argc, char **argv)
         return EXIT_STOPPED;
     default:
         process.local_nodes = command.local_nodes;
+        rpc_accept_replace(connection_limit_accept);
         log_use_journal(journal_send);
         block_signals(&process.ending);
         return run(&process, &command);

@@ -97,6 +97,7 @@ bool meta_call_conclude(struct shard_routes *routes,
 
     assert(shot->rpc.is_finished && !shot->is_done);
     assert(shot->target.shard == shot->call.shard);
+    shot->call.attempts += shot->rpc.was_repeated;
     /* An attempt is cancelled if it is stuck. */
     shot->rc = shot->rpc.rc == -ECANCELED ? -ETIMEDOUT : shot->rpc.rc;
     if (meta_call_is_unresponsive(shot->rc, &shot->target)) {
@@ -284,7 +285,7 @@ int meta_call_run(struct meta_caller *caller,
         int rc = shot.rc;
 
         assert((rc == 0) == (shot.reply != NULL));
-        assert(shot.call.attempts == call->attempts + 1);
+        assert(shot.call.attempts > call->attempts);
         call->attempts = shot.call.attempts;
         *ret_reply = shot.reply;
         if (!should_retry(caller, &retry_state, rc, timeout_at_ms)) {

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/rpc/grpc/rpc_texts.h"
 #include "common/thread/backoff.h"
 #include "common/tls/identity.h"
 #include "proto/stubs.pb-c.h"
@@ -69,18 +70,18 @@ static int decode_reply(const Gabion__GetMapReply *reply,
 /* A hint about the cause, derived from rpc_call_reason(). */
 static const char *cause_hint(const char *reason)
 {
-    if (strstr(reason, "certificate verify failed") != NULL) {
+    switch (rpc_texts_find_cause(reason)) {
+    case RPC_CAUSE_CERTIFICATE:
         return "; TLS verification failed: the node belongs to another "
                "cluster, or its certificate has expired";
-    }
-    if (strstr(reason, "cannot resolve") != NULL) {
+    case RPC_CAUSE_NAME:
         return "; the host name cannot be resolved";
-    }
-    if (strstr(reason, "Socket closed") != NULL) {
+    case RPC_CAUSE_CLOSED:
         return "; the node closed the connection: check that you use an "
                "identity of this cluster";
+    default:
+        return "";
     }
-    return "";
 }
 
 static void describe_failure(const struct cluster_query *query,

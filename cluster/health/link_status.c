@@ -83,12 +83,17 @@ struct links status_links_list(const struct cluster_status *status)
 size_t status_links_count(const struct cluster_status *status)
 {
     struct links links = status_links_list(status);
+    uint64_t last_pair = UINT64_MAX;
     size_t n = 0;
 
     for (size_t i = 0; i < links.n; i++) {
-        n += links.list[i].from < status->map->n_nodes &&
-             (i == 0 || status_link_pair(&links.list[i]) !=
-                            status_link_pair(&links.list[i - 1]));
+        const struct link *link = &links.list[i];
+
+        if (link->from < status->map->n_nodes &&
+            link->fault->kind != PATH_DAMAGE) {
+            n += status_link_pair(link) != last_pair;
+            last_pair = status_link_pair(link);
+        }
     }
     free(links.list);
     return n;

@@ -20,7 +20,7 @@ static bool is_due(const struct identity *identity)
         (identity_issued_s(identity) + identity_expires_s(identity)) / 2;
 
     return identity_role(identity)->kind != ROLE_ADMIN &&
-           (time(NULL) >= half_s || !identity_is_in_date(identity));
+           (clock_real_s() >= half_s || !identity_is_in_date(identity));
 }
 
 /* Verify the new certificate before it replaces a working one: the issuer's

@@ -6,6 +6,7 @@
 #include "cluster/map/topology.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rpc/path/path_damage.h"
 #include "common/rpc/path/path_watch.h"
 
 /* How long an unused connection stays open in a large cluster. Programs wait
@@ -99,6 +100,8 @@ void link_faults_get(struct rpc_client *rpc,
 
     assert(n_max <= LINK_FAULTS_MAX);
     ret_faults->n = path_watch_list(rpc, reports, n_max);
+    ret_faults->n +=
+        path_damage_list(rpc, reports + ret_faults->n, n_max - ret_faults->n);
     for (size_t i = 0; i < ret_faults->n; i++) {
         Gabion__LinkFault *message = &ret_faults->messages[i];
 

@@ -3,7 +3,6 @@ common_sources += files(
   'aead.c',
   'cipher.c',
   'digest.c',
-  'frame_seal.c',
   'inline_cipher.c',
   'key_file.c',
   'key_ring.c',

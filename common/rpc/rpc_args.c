@@ -1,16 +1,14 @@
 #include "common/rpc/rpc_args.h"
 
-#include <dlfcn.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdbool.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
+#include <time.h>
 
 #include "common/clock_pause.h"
-#include "common/log.h"
-#include "common/rpc/rpc_log.h"
+#include "common/rpc/grpc/rpc_log.h"
+#include "common/rpc/grpc/rpc_texts.h"
+#include "common/rpc/grpc/rpc_tuning.h"
 #include "common/rpc/rpc_message.h"
 #include "common/tls/identity.h"
 
@@ -60,8 +58,6 @@
         .value.string = (char *)(uintptr_t)IDENTITY_HOST            \
     }
 
-#define HANDSHAKES_PERIOD_MS 1000
-
 #define N_ARGS(args) (sizeof(args) / sizeof *(args))
 
 /* Raft's streams use this channel, so it must reconnect to a restarted node
@@ -97,85 +93,6 @@ const grpc_channel_args rpc_args_control = { N_ARGS(control_args),
                                              control_args };
 const grpc_channel_args rpc_args_data = { N_ARGS(data_args), data_args };
 const grpc_channel_args rpc_args_server = { N_ARGS(server_args), server_args };
-
-static bool watches_handshakes; /* atomic */
-
-void rpc_grpc_watch_handshakes(void)
-{
-    __atomic_store_n(&watches_handshakes, true, __ATOMIC_RELAXED);
-}
-
-/* gRPC reports failed handshakes only in its log, and without the peer's
- * address. Older versions write "fatal error" and newer ones "error". */
-static void log_handshake(const char *message)
-{
-    static const char failed[] = "Handshake failed with ";
-    static const char error[] = "error ";
-    static struct log_limit limit;
-    const char *reason;
-    uint64_t n_more;
-
-    if (!__atomic_load_n(&watches_handshakes, __ATOMIC_RELAXED) ||
-        strncmp(message, failed, strlen(failed)) != 0) {
-        return;
-    }
-    reason = strstr(message, error);
-    if (reason != NULL &&
-        log_limit_allow(&limit, HANDSHAKES_PERIOD_MS, &n_more) != 0) {
-        log_warn("audit refused=connection reason=\"%s\" more=%llu",
-                 reason + strlen(error), (unsigned long long)n_more);
-    }
-}
-
-static void on_grpc_log(const char *file, int line, const char *message)
-{
-    log_handshake(message);
-    log_debug("grpc %s file=%s:%d", message, file, line);
-}
-
-/* Debian builds Abseil, which gRPC uses, with deadlock detection, at a tenth of
- * the CPU time of a small call. The switch is the C++ function
- * absl::SetMutexDeadlockDetectionMode(kIgnore). Its mangled name contains the
- * ABI namespace: debian3 on Debian 12, debian7 on Debian 13. Other builds of
- * Abseil are left as they are. */
-static void disable_deadlock_detection(void)
-{
-    for (int abi = 3; abi <= 9; abi++) {
-        char name[96];
-        void *symbol;
-        void (*set_mode)(int mode);
-
-        (void)snprintf(name, sizeof name,
-                       "_ZN4absl7debian%d29SetMutexDeadlockDetectionMode"
-                       "ENS0_15OnDeadlockCycleE",
-                       abi);
-        symbol = dlsym(RTLD_DEFAULT, name);
-        if (symbol != NULL) {
-            memcpy(&set_mode, &symbol, sizeof set_mode);
-            set_mode(0);
-            return;
-        }
-    }
-}
-
-/* gRPC's only way to disable TLS 1.2 is that version's cipher list, which it
- * reads once from the environment. A cipher that needs a pre-shared key cannot
- * be negotiated, so only TLS 1.3 remains. */
-static void require_tls_13(void)
-{
-    static const char unusable[] = "PSK-AES256-GCM-SHA384";
-
-    /* NOLINTNEXTLINE: no thread of ours reads the environment */
-    (void)setenv("GRPC_SSL_CIPHER_SUITES", unusable, 1);
-}
-
-/* gRPC still resolves the name on which a server listens. Its default, c-ares,
- * ignores nsswitch.conf and waits for DNS even for names in /etc/hosts. */
-static void use_system_resolver(void)
-{
-    /* NOLINTNEXTLINE: no thread of ours reads the environment */
-    (void)setenv("GRPC_DNS_RESOLVER", "native", 1);
-}
 
 /* How far gRPC's monotonic clock is ahead of CLOCK_MONOTONIC: 0 in gRPC 1.51,
  * five seconds in 1.83. Set once, by set_up_once(). */
@@ -232,7 +149,7 @@ grpc_metadata rpc_header(const char *text)
 
 bool rpc_status_is_reply(grpc_status_code status)
 {
-    return status != GRPC_STATUS_UNAVAILABLE &&
+    return status != GRPC_STATUS_UNAVAILABLE && status != GRPC_STATUS_UNKNOWN &&
            status != GRPC_STATUS_DEADLINE_EXCEEDED &&
            status != GRPC_STATUS_CANCELLED;
 }
@@ -251,10 +168,8 @@ void rpc_cq_free(grpc_completion_queue *cq)
 static void set_up_once(void)
 {
     measure_clock_offset();
-    require_tls_13();
-    use_system_resolver();
-    rpc_log_redirect(on_grpc_log);
-    disable_deadlock_detection();
+    rpc_tuning_apply();
+    rpc_log_redirect(rpc_texts_take_log);
 }
 
 void rpc_grpc_ref(void)

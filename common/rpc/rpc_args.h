@@ -29,11 +29,6 @@
 /* Initialise gRPC, or add a reference to it. Its log goes to log_debug(). */
 void rpc_grpc_ref(void);
 
-/* Log a warning, at most once a second, for connections that fail because the
- * peer has no valid identity. Called when this process has a server with an
- * identity. */
-void rpc_grpc_watch_handshakes(void);
-
 /* Drop a reference to gRPC. Dropping the last one stops gRPC's threads before
  * this returns. */
 void rpc_grpc_unref(void);

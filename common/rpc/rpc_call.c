@@ -2,7 +2,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,6 +18,7 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "common/memory/slices.h"
+#include "common/rpc/grpc/rpc_texts.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_client_internal.h"
@@ -84,6 +84,8 @@ struct rpc_call_impl {
     grpc_metadata_array trailing_metadata;
     grpc_status_code status;
     grpc_slice details;
+    const char *
+        error; /* owned, for gpr_free(): all causes of a failure; may be NULL */
 };
 
 /* ------------------------------------------------------------------- queues */
@@ -231,11 +233,10 @@ static bool is_long_poll(const struct rpc_call *call)
 }
 
 /* Returns whether the call has begun on an express connection. An error shows
- * when the wire is polled. */
+ * when the wire is polled. The request is kept, in case it must be repeated. */
 static bool begin_express(struct rpc_queue *queue, struct rpc_call_impl *impl)
 {
-    const struct express_frame request = { .text = impl->exchange.method,
-                                           .message = impl->sent };
+    struct express_frame request = { .text = impl->exchange.method };
 
     if (queue->is_shared || queue->n_express == EXPRESS_CALLS_MAX ||
         impl->relay != NULL || !rpc_peer_is_up(impl->peer) ||
@@ -244,7 +245,7 @@ static bool begin_express(struct rpc_queue *queue, struct rpc_call_impl *impl)
         return false;
     }
     queue->express[queue->n_express++] = impl;
-    impl->sent = NULL;
+    request.message = grpc_byte_buffer_copy(impl->sent);
     (void)express_wire_send(impl->exchange.wire, &request);
     return true;
 }
@@ -320,6 +321,7 @@ static void reset_results(struct rpc_call *call)
     call->impl = NULL;
     call->next = NULL;
     call->is_finished = false;
+    call->was_repeated = false;
 }
 
 void rpc_call_start(struct rpc_queue *queue,
@@ -403,6 +405,10 @@ static void note_failure(struct rpc_call_impl *impl)
         own != NULL ? strdup(own)
                     : strndup((const char *)GRPC_SLICE_START_PTR(impl->details),
                               GRPC_SLICE_LENGTH(impl->details));
+    if (impl->status == GRPC_STATUS_UNAVAILABLE &&
+        rpc_texts_find_cause(rpc_call_reason(impl->call)) == RPC_CAUSE_DAMAGE) {
+        rpc_peer_note_damage(impl->relay != NULL ? impl->relay : impl->peer);
+    }
     log_debug("rpc failed method=%s peer=%s error=%s status=%d detail=\"%s\"",
               impl->call->method->path, impl->peer->address,
               err_text(impl->call->rc), (int)impl->status,
@@ -471,9 +477,9 @@ static void end_grpc_call(struct rpc_call_impl *impl)
         grpc_byte_buffer_destroy(impl->received);
         impl->received = NULL;
     }
+    grpc_byte_buffer_destroy(impl->sent);
+    impl->sent = NULL;
     if (impl->exchange.call != NULL) {
-        grpc_byte_buffer_destroy(impl->sent);
-        impl->sent = NULL;
         grpc_call_unref(impl->exchange.call);
         impl->exchange.call = NULL;
     }
@@ -543,22 +549,42 @@ static struct rpc_call_impl *poll_grpc(struct rpc_queue *queue,
     return event.type == GRPC_OP_COMPLETE ? event.tag : NULL;
 }
 
-/* Continue a call whose wire is ready. Returns whether the call has ended. */
+/* Continue a call whose wire is ready. Returns whether it has its reply. */
 static bool advance_express(struct rpc_call_impl *impl)
 {
-    struct express_frame reply = { GRPC_STATUS_UNAVAILABLE,
-                                   "the connection was lost", NULL };
-    int rc = express_wire_flush(impl->exchange.wire);
+    struct express_wire *wire = impl->exchange.wire;
+    struct express_frame reply;
 
-    if (rc == 0) {
-        rc = express_wire_receive(impl->exchange.wire, &reply);
-    }
-    if (rc == -EAGAIN) {
+    if (express_wire_flush(wire) == -ECONNRESET ||
+        express_wire_receive(wire, &reply) != 0) {
         return false;
+    }
+    if (express_wire_is_sending(wire)) { /* a server must not reply so early */
+        express_wire_break(wire, EXPRESS_LOST);
     }
     impl->status = reply.status;
     impl->details = grpc_slice_from_copied_string(reply.text);
     impl->received = reply.message;
+    return true;
+}
+
+static int64_t stall_ms_of(const struct rpc_call_impl *impl)
+{
+    return express_wire_progress_ms(impl->exchange.wire) + EXPRESS_STALL_MS;
+}
+
+/* Repeat a call whose wire is broken over gRPC, unless the call has been
+ * aborted. Returns whether it has ended instead. */
+static bool leave_wire(struct rpc_call_impl *impl)
+{
+    if (express_wire_fault(impl->exchange.wire) == EXPRESS_DAMAGED) {
+        rpc_peer_note_damage(impl->peer);
+    }
+    if (rpc_link_fall_back(link_of(impl), &impl->exchange)) {
+        impl->call->was_repeated = true;
+        return false;
+    }
+    impl->status = GRPC_STATUS_UNAVAILABLE;
     return true;
 }
 
@@ -567,28 +593,46 @@ static bool is_ready(void *fd)
     return poll(fd, 1, 0) > 0;
 }
 
-static struct rpc_call_impl *poll_express(struct rpc_queue *queue,
-                                          int64_t deadline_ms)
+static void await_wires(struct rpc_queue *queue,
+                        struct pollfd *ret_fds,
+                        int64_t deadline_ms)
 {
     int64_t now_ms = clock_mono_ms();
-    int64_t wait_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 0;
-    struct pollfd fds[EXPRESS_CALLS_MAX];
     size_t n = queue->n_express;
 
     for (size_t i = 0; i < n; i++) {
-        fds[i] = express_wire_pollfd(queue->express[i]->exchange.wire);
+        ret_fds[i] = express_wire_pollfd(queue->express[i]->exchange.wire);
+        deadline_ms = MIN(deadline_ms, stall_ms_of(queue->express[i]));
     }
-    if (n != 1 || wait_ms == 0 || queue->express[0]->lane != RPC_CONTROL ||
-        !spin_until(&queue->spin, SPIN_NS, is_ready, fds)) {
-        (void)poll(fds, n, wait_ms < INT_MAX ? (int)wait_ms : -1);
+    if (n != 1 || deadline_ms <= now_ms ||
+        queue->express[0]->lane != RPC_CONTROL ||
+        !spin_until(&queue->spin, SPIN_NS, is_ready, ret_fds)) {
+        (void)poll(ret_fds, n, (int)MAX(deadline_ms - now_ms, 0));
     }
-    for (size_t i = 0; i < n; i++) {
-        struct rpc_call_impl *impl = queue->express[i];
+}
 
-        if (fds[i].revents != 0 && advance_express(impl)) {
+/* A wire is judged only just after it was polled, because its thread may have
+ * been busy elsewhere while heartbeats arrived. */
+static struct rpc_call_impl *poll_express(struct rpc_queue *queue,
+                                          int64_t deadline_ms)
+{
+    struct pollfd fds[EXPRESS_CALLS_MAX];
+    int64_t polled_ms = clock_mono_ms();
+
+    assert(queue->n_express > 0);
+    await_wires(queue, fds, deadline_ms);
+    for (size_t i = 0; i < queue->n_express; i++) {
+        struct rpc_call_impl *impl = queue->express[i];
+        struct express_wire *wire = impl->exchange.wire;
+        bool has_reply = fds[i].revents != 0 && advance_express(impl);
+
+        if (!has_reply && polled_ms >= stall_ms_of(impl)) {
+            express_wire_break(wire, EXPRESS_STALLED);
+        }
+        if (has_reply || express_wire_fault(wire) != EXPRESS_SOUND) {
             memmove(&queue->express[i], &queue->express[i + 1],
                     (--queue->n_express - i) * sizeof(struct rpc_call_impl *));
-            return impl;
+            return has_reply || leave_wire(impl) ? impl : NULL;
         }
     }
     return NULL;
@@ -611,7 +655,7 @@ static struct rpc_call_impl *poll_both(struct rpc_queue *queue,
 int rpc_queue_wait(struct rpc_queue *queue, int64_t deadline_ms)
 {
     struct rpc_call *call = queue->unstarted;
-    struct rpc_call_impl *impl;
+    struct rpc_call_impl *impl = NULL;
 
     if (call != NULL) {
         queue->unstarted = call->next;
@@ -621,14 +665,13 @@ int rpc_queue_wait(struct rpc_queue *queue, int64_t deadline_ms)
         run_done(call);
         return 0;
     }
-    if (queue->n_express == 0) {
-        impl = poll_grpc(queue, deadline_ms);
-    } else {
-        do {
-            impl = queue->n_express == queue->n_in_flight
-                       ? poll_express(queue, deadline_ms)
-                       : poll_both(queue, deadline_ms);
-        } while (impl == NULL && clock_mono_ms() < deadline_ms);
+    for (bool is_last = false; impl == NULL && !is_last;) {
+        is_last = queue->n_express == 0;
+        impl = is_last ? poll_grpc(queue, deadline_ms)
+               : queue->n_express == queue->n_in_flight
+                   ? poll_express(queue, deadline_ms)
+                   : poll_both(queue, deadline_ms);
+        is_last = is_last || (impl == NULL && clock_mono_ms() >= deadline_ms);
     }
     if (impl == NULL) {
         return -ETIMEDOUT;

@@ -24,6 +24,9 @@
 /* A server that stalls for this long fails a probe. */
 #define SERVER_MARGIN_MS (INT64_C(2) * PROBE_MS)
 
+/* A call with blocks that takes this long shows that the link is saturated. */
+#define SATURATED_MS (PROBE_MS / 4)
+
 #define DEADLINE_REASON "the deadline has passed"
 
 static int64_t on_grid(int64_t ms)
@@ -69,6 +72,7 @@ int64_t rpc_channel_add(struct rpc_channel *channel,
                         int64_t now_ms)
 {
     exchange->channel = channel;
+    exchange->begin_ms = now_ms;
     exchange->abort_reason = channel->close_reason;
     exchange->abort_status = GRPC_STATUS_UNAVAILABLE;
     TAILQ_INSERT_TAIL(&channel->exchanges, exchange, link);
@@ -103,42 +107,62 @@ static void note_reply(struct rpc_channel *channel, int64_t ms)
             : INT64_MAX;
 }
 
-/* After a failure, calls use gRPC, whose paths can be examined and relayed. */
-static void return_wire(struct rpc_exchange *exchange, grpc_status_code status)
+/* Callers cancel a call that seems stuck before its wire counts as stalled. The
+ * pool must back off then too, or each new wire would hold up another call. */
+static void return_wire(struct rpc_exchange *exchange, int64_t now_ms)
 {
     struct express_pool *pool = &exchange->channel->express;
-    int64_t now_ms = clock_mono_ms();
+    enum express_fault fault = express_wire_fault(exchange->wire);
 
-    express_pool_put(pool, exchange->wire, now_ms);
-    exchange->wire = NULL;
-    if (!rpc_status_is_reply(status) && status != GRPC_STATUS_CANCELLED) {
-        express_pool_pause(pool, now_ms);
+    if (fault == EXPRESS_CLOSED && exchange->start != NULL &&
+        now_ms >=
+            express_wire_progress_ms(exchange->wire) + EXPRESS_STALL_MS / 2) {
+        fault = EXPRESS_STALLED;
     }
+    express_pool_put(pool, exchange->wire, fault, now_ms);
+    exchange->wire = NULL;
+}
+
+bool rpc_channel_fall_back(struct rpc_exchange *exchange)
+{
+    assert(express_wire_fault(exchange->wire) != EXPRESS_SOUND);
+    if (exchange->abort_reason != NULL) {
+        return false;
+    }
+    return_wire(exchange, clock_mono_ms());
+    create_call(exchange);
+    exchange->start(exchange);
+    return true;
 }
 
 /* A reply on a wire says nothing about the connection on which other exchanges
- * wait. It must do for blocks, behind which a probe could wait for too long. */
-static bool replaces_probe(const struct rpc_exchange *exchange)
+ * wait. But on a saturated link, a probe would wait too long behind their
+ * blocks. */
+static bool replaces_probe(const struct rpc_exchange *exchange, int64_t now_ms)
 {
     const struct rpc_channel *channel = exchange->channel;
 
-    return exchange->wire == NULL || channel->express.is_bulk ||
-           channel->n_exchanges == channel->express.n_lent;
+    return exchange->wire == NULL ||
+           channel->n_exchanges == channel->express.n_lent ||
+           (channel->express.is_bulk &&
+            now_ms >= exchange->begin_ms + SATURATED_MS);
 }
 
 void rpc_channel_remove(struct rpc_exchange *exchange, grpc_status_code status)
 {
     struct rpc_channel *channel = exchange->channel;
-    bool is_alive = rpc_status_is_reply(status) && replaces_probe(exchange);
+    int64_t now_ms = clock_mono_ms();
+    bool is_alive =
+        rpc_status_is_reply(status) && replaces_probe(exchange, now_ms);
 
     if (exchange->wire != NULL) {
-        return_wire(exchange, status);
+        return_wire(exchange, now_ms);
     }
     TAILQ_REMOVE(&channel->exchanges, exchange, link);
     channel->n_exchanges--;
     exchange->channel = NULL;
     if (is_alive) {
-        note_reply(channel, clock_mono_ms());
+        note_reply(channel, now_ms);
     }
 }
 
@@ -152,7 +176,7 @@ void rpc_channel_abort(struct rpc_exchange *exchange,
     exchange->abort_reason = reason;
     exchange->abort_status = status;
     if (exchange->wire != NULL) {
-        express_wire_break(exchange->wire);
+        express_wire_break(exchange->wire, EXPRESS_CLOSED);
     } else if (exchange->call != NULL) {
         (void)grpc_call_cancel(exchange->call, NULL);
     } else {
@@ -207,19 +231,6 @@ static bool is_probe_over(const struct rpc_channel *channel)
     return rc == 0 || (rc == -EHOSTUNREACH && !is_saturated(channel));
 }
 
-static void end_probe(struct rpc_channel *channel)
-{
-    struct rpc_exchange *exchange;
-
-    TAILQ_FOREACH (exchange, &channel->exchanges, link) {
-        if (exchange->wire != NULL && rpc_probe_result(channel->probe) != 0) {
-            rpc_channel_abort(exchange, GRPC_STATUS_UNAVAILABLE,
-                              "the peer cannot be reached");
-        }
-    }
-    note_reply(channel, channel->probed_ms);
-}
-
 bool rpc_channel_check(struct rpc_channel *channel,
                        int64_t now_ms,
                        int64_t *due_ms)
@@ -234,7 +245,7 @@ bool rpc_channel_check(struct rpc_channel *channel,
                                  rpc_timers_cq(channel->route->timers), now_ms);
     *due_ms = MIN(*due_ms, next_ms);
     if (channel->probe != NULL && is_probe_over(channel)) {
-        end_probe(channel);
+        note_reply(channel, channel->probed_ms);
     }
     if (channel->probe != NULL && now_ms >= channel->verdict_ms) {
         if (now_ms < channel->verdict_ms + STALL_MS ||
@@ -267,6 +278,7 @@ struct rpc_channel *rpc_channel_new(const struct rpc_route *route,
     channel->is_patient = is_patient;
     TAILQ_INIT(&channel->exchanges);
     channel->probe_ms = INT64_MAX;
+    channel->express.target = route->target;
     channel->express.is_bulk = route->args == &rpc_args_data;
     channel->express.due_ms = INT64_MAX;
     if (route->target[0] != '\0') {
@@ -304,7 +316,7 @@ void rpc_channel_close(struct rpc_channel *channel, const char *reason)
     TAILQ_FOREACH (exchange, &channel->exchanges, link) {
         rpc_channel_abort(exchange, GRPC_STATUS_UNAVAILABLE, reason);
     }
-    express_pool_pause(&channel->express, 0);
+    express_pool_clear(&channel->express);
     rpc_probe_free(channel->probe);
     channel->probe = NULL;
     rpc_dialer_free(channel->dialer);

@@ -11,7 +11,7 @@
 #include <grpc/grpc.h>
 
 #include "common/rpc/express/express_pool.h"
-#include "common/rpc/rpc_dialer.h"
+#include "common/rpc/grpc/rpc_dialer.h"
 
 struct rpc_probe;
 
@@ -21,9 +21,9 @@ struct rpc_exchange {
     const char *method;        /* static */
     grpc_completion_queue *cq; /* borrowed */
     int64_t deadline_ms;       /* INT64_MAX: none */
-    /* Start the batch of an exchange that had to wait for a look-up. Runs on
-     * any thread, with the link's lock held. NULL: the exchange fails instead
-     * of waiting. */
+    /* Start the batch of an exchange that had to wait for a look-up, or has
+     * lost its wire. Runs on any thread, with the link's lock held. NULL: the
+     * exchange fails instead of waiting. */
     void (*start)(struct rpc_exchange *exchange);
 
     grpc_call *call;           /* owned; NULL while it waits, or with `wire` */
@@ -35,6 +35,7 @@ struct rpc_exchange {
 
     /* Private. */
     struct rpc_channel *channel; /* borrowed */
+    int64_t begin_ms;
     TAILQ_ENTRY(rpc_exchange) link;
 };
 
@@ -86,6 +87,10 @@ int64_t rpc_channel_add(struct rpc_channel *channel,
 
 /* Remove an exchange whose call has ended with `status`. */
 void rpc_channel_remove(struct rpc_exchange *exchange, grpc_status_code status);
+
+/* Continue an exchange whose wire is broken over gRPC, unless it has been
+ * aborted. Returns whether it continues. */
+bool rpc_channel_fall_back(struct rpc_exchange *exchange);
 
 /* End an exchange early, unless that has been done. `reason` is static. */
 void rpc_channel_abort(struct rpc_exchange *exchange,

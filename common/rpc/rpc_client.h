@@ -127,6 +127,9 @@ struct rpc_call {
      *         -EAGAIN        The peer cannot serve the request now.
      *         -ENOMEM        Out of memory. */
     int rc;
+    /* The request was sent again after its express connection had failed, so
+     * the peer may have executed it twice. */
+    bool was_repeated;
     bool is_finished;        /* `done` is running or has run */
     ProtobufCMessage *reply; /* unpacked, owned by the call; bytes field 15 is
                                 left empty when it travelled as payload */

@@ -274,6 +274,12 @@ bool rpc_link_begin_express(struct rpc_link *link,
     return true;
 }
 
+bool rpc_link_fall_back(struct rpc_link *link, struct rpc_exchange *exchange)
+{
+    LOCK_GUARD(&link->lock);
+    return rpc_channel_fall_back(exchange);
+}
+
 void rpc_link_prepare(struct rpc_link *link)
 {
     LOCK_GUARD(&link->lock);
@@ -314,6 +320,9 @@ grpc_status_code rpc_link_end(struct rpc_link *link,
         exchange->abort_reason = NULL; /* the reply was first */
     } else if (exchange->abort_reason != NULL) {
         status = exchange->abort_status;
+    } else if (status == GRPC_STATUS_UNKNOWN) {
+        status =
+            GRPC_STATUS_UNAVAILABLE; /* how gRPC reports a failure of TLS */
     }
     if (status == GRPC_STATUS_UNAVAILABLE || channel != link->current) {
         rpc_timer_advance(&link->timer, next_check_ms(clock_mono_ms()));

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/metrics.h"
+#include "common/rpc/express/express_budget.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 
@@ -39,6 +40,7 @@ void rpc_metrics_write_client(FILE *page, const struct rpc_client *client)
     };
 
     metric_write_table(page, &names, rpc_client_calls(client));
+    express_budget_write_metrics(page);
 }
 
 void rpc_metrics_write_server(FILE *page, const struct rpc_server *server)

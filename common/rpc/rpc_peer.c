@@ -1,10 +1,13 @@
 #include "common/rpc/rpc_peer.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_credentials.h"
 #include "common/rpc/rpc_prepare.h"
@@ -12,6 +15,11 @@
 
 /* How long a peer counts as down after a failure to reach it. */
 #define DOWN_MS 1000
+
+/* One damaged message fails all calls of its gRPC connection. */
+#define SAME_DAMAGE_MS 10
+
+#define LOG_PERIOD_MS 10000
 
 int rpc_peer_new(struct rpc_timers *timers,
                  struct rpc_dialers *dialers,
@@ -97,6 +105,25 @@ void rpc_peer_record_status(struct rpc_peer *peer, grpc_status_code status)
     } else if (rpc_status_is_reply(status) &&
                __atomic_load_n(&peer->down_since_ms, __ATOMIC_RELAXED) != 0) {
         __atomic_store_n(&peer->down_since_ms, 0, __ATOMIC_RELAXED);
+    }
+}
+
+void rpc_peer_note_damage(struct rpc_peer *peer)
+{
+    static struct log_limit limit;
+    uint64_t n_more;
+    int64_t now_ms = clock_mono_ms();
+    int64_t last_ms = atomic_exchange(&peer->damaged_ms[0], now_ms);
+
+    if (last_ms != 0 && now_ms < last_ms + SAME_DAMAGE_MS) {
+        return;
+    }
+    peer->damaged_ms[1] = last_ms;
+    peer->n_damaged++;
+    if (log_limit_allow(&limit, LOG_PERIOD_MS, &n_more) != 0) {
+        log_warn("the network has damaged a message, which was discarded "
+                 "node=%" PRIu32 " peer=%s more=%" PRIu64,
+                 peer->node, peer->address, n_more);
     }
 }
 

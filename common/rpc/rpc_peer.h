@@ -37,6 +37,10 @@ struct rpc_peer {
     unsigned symptoms;
     bool is_avoided;
 
+    /* Failed integrity checks: their number, and when the last two were. */
+    _Atomic uint64_t n_damaged;
+    _Atomic int64_t damaged_ms[2];
+
     _Atomic size_t n_spread;            /* calls so far */
     struct rpc_link links[RPC_N_LANES]; /* by enum rpc_lane */
 };
@@ -60,6 +64,10 @@ MUST_CHECK int rpc_peer_set_identity(struct rpc_peer *peer,
 
 /* Update the peer's up/down state from the status of a finished call. */
 void rpc_peer_record_status(struct rpc_peer *peer, grpc_status_code status);
+
+/* Count and log a message to or from the peer that has failed its integrity
+ * check. */
+void rpc_peer_note_damage(struct rpc_peer *peer);
 
 /* Have `watch` (borrowed) run whenever the peer gets a new symptom. */
 void rpc_peer_watch(struct rpc_peer *peer, struct rpc_timer *watch);

@@ -2,9 +2,11 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include <grpc/byte_buffer.h>
+#include <grpc/byte_buffer_reader.h>
 
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_event.h"
@@ -21,6 +23,7 @@ struct rpc_probe {
     grpc_metadata_array trailing_metadata;
     grpc_status_code status;
     grpc_slice details;
+    grpc_byte_buffer *received; /* owned; NULL: no message */
 };
 
 static void unref(struct rpc_probe *probe)
@@ -31,6 +34,9 @@ static void unref(struct rpc_probe *probe)
     grpc_metadata_array_destroy(&probe->initial_metadata);
     grpc_metadata_array_destroy(&probe->trailing_metadata);
     grpc_slice_unref(probe->details);
+    if (probe->received != NULL) {
+        grpc_byte_buffer_destroy(probe->received);
+    }
     grpc_call_unref(probe->call);
     rpc_dialer_free(probe->own);
     free(probe);
@@ -47,7 +53,7 @@ static void on_finished(struct rpc_event *event, bool is_ok)
 
 static void start_batch(struct rpc_probe *probe)
 {
-    grpc_op ops[4];
+    grpc_op ops[5];
     grpc_call_error error;
 
     memset(ops, 0, sizeof ops);
@@ -61,6 +67,8 @@ static void start_batch(struct rpc_probe *probe)
         &probe->trailing_metadata;
     ops[3].data.recv_status_on_client.status = &probe->status;
     ops[3].data.recv_status_on_client.status_details = &probe->details;
+    ops[4].op = GRPC_OP_RECV_MESSAGE;
+    ops[4].data.recv_message.recv_message = &probe->received;
     error = grpc_call_start_batch(probe->call, ops, sizeof ops / sizeof *ops,
                                   &probe->event, NULL);
     assert(error == GRPC_CALL_OK);
@@ -96,16 +104,27 @@ int rpc_probe_result(const struct rpc_probe *probe)
 }
 
 void rpc_probe_get_reply(const struct rpc_probe *probe,
+                         void *ret_message,
+                         size_t size,
                          struct rpc_probe_reply *ret_reply)
 {
+    grpc_byte_buffer_reader reader;
+    grpc_slice whole;
+
     assert(probe->rc != -EINPROGRESS);
-    ret_reply->status = probe->status;
-    if (probe->status == GRPC_STATUS_OK) {
-        (void)snprintf(ret_reply->details, sizeof ret_reply->details, "%.*s",
-                       (int)GRPC_SLICE_LENGTH(probe->details),
-                       (const char *)GRPC_SLICE_START_PTR(probe->details));
-        rpc_caller_peer(probe->call, ret_reply->peer, sizeof ret_reply->peer);
+    *ret_reply = (struct rpc_probe_reply){ .status = probe->status };
+    if (probe->status != GRPC_STATUS_OK || probe->received == NULL ||
+        grpc_byte_buffer_reader_init(&reader, probe->received) == 0) {
+        return;
     }
+    whole = grpc_byte_buffer_reader_readall(&reader);
+    grpc_byte_buffer_reader_destroy(&reader);
+    ret_reply->size = GRPC_SLICE_LENGTH(whole);
+    if (ret_reply->size == size) {
+        memcpy(ret_message, GRPC_SLICE_START_PTR(whole), size);
+    }
+    grpc_slice_unref(whole);
+    rpc_caller_peer(probe->call, ret_reply->peer, sizeof ret_reply->peer);
 }
 
 void rpc_probe_free(struct rpc_probe *probe)

@@ -25,7 +25,6 @@
 #include <grpc/support/time.h>
 
 #include "common/clock.h"
-#include "common/encoding.h"
 #include "common/log.h"
 #include "common/metrics.h"
 #include "common/rpc/express/express_connection.h"
@@ -432,7 +431,7 @@ static void handle_ticket(struct rpc_request *request, void *context)
 {
     struct rpc_caller_record caller;
     struct express_ticket ticket;
-    char text[ENCODING_HEX_SIZE(sizeof ticket)];
+    grpc_slice slice;
     int rc;
 
     (void)context;
@@ -443,8 +442,11 @@ static void handle_ticket(struct rpc_request *request, void *context)
         rpc_reject(request, rc, "no express connection is available");
         return;
     }
-    encoding_to_hex(&ticket, sizeof ticket, text);
-    start_reply(request, GRPC_STATUS_OK, text);
+    slice = grpc_slice_from_copied_buffer((const char *)&ticket, sizeof ticket);
+    explicit_bzero(&ticket, sizeof ticket);
+    request->sent = grpc_raw_byte_buffer_create(&slice, 1);
+    grpc_slice_unref(slice);
+    start_reply(request, GRPC_STATUS_OK, NULL);
 }
 
 /* Every server takes probes and issues tickets, without registering either. */
@@ -459,7 +461,9 @@ static void bind_unknown(struct rpc_request *request)
     }
     request->is_probe =
         request->binding != NULL ||
-        grpc_slice_str_cmp(request->details.method, RPC_PROBE_METHOD) == 0;
+        grpc_slice_str_cmp(request->details.method, RPC_PROBE_METHOD) == 0 ||
+        grpc_slice_str_cmp(request->details.method,
+                           EXPRESS_OLD_TICKET_METHOD) == 0;
 }
 
 /* Release what gRPC wrote while the request was armed. */

@@ -15,6 +15,8 @@
 #include "common/log.h"
 #include "common/metrics.h"
 #include "common/rpc/express/express_server.h"
+#include "common/rpc/grpc/rpc_shutdown.h"
+#include "common/rpc/grpc/rpc_texts.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc/rpc_credentials.h"
@@ -23,7 +25,6 @@
 #include "common/rpc/rpc_request.h"
 #include "common/rpc/rpc_server_internal.h"
 #include "common/rpc/rpc_server_stream.h"
-#include "common/rpc/rpc_shutdown.h"
 #include "common/rpc_address.h"
 #include "common/thread/lock_guard.h"
 
@@ -261,7 +262,7 @@ static int bind_port(struct rpc_server *server,
         return rc;
     }
     if (rpc_server_identity_is_secure(server->server_identity)) {
-        rpc_grpc_watch_handshakes();
+        rpc_texts_watch_handshakes();
         listen = rpc_address_reachable(listen, wildcard);
     }
     server->port =

@@ -10,7 +10,8 @@
  *
  * A busy stream moves to an express connection. It first ends its gRPC call,
  * and holds new frames until the server has confirmed that, so that none is
- * lost or overtaken. */
+ * lost or overtaken. The server answers frames on a wire with heartbeats. If
+ * those cease, the stream gives up the wire and returns to gRPC. */
 #include "common/rpc/rpc_stream.h"
 
 #include <assert.h>
@@ -18,6 +19,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 #include <time.h>
 
@@ -98,6 +100,7 @@ struct rpc_stream {
 
     struct rpc_exchange exchange; /* its call is NULL in STREAM_PAUSING */
     struct rpc_exchange express;  /* while it has a wire */
+    int64_t stall_ms; /* by when a heartbeat is due; INT64_MAX: none is */
     struct stream_event begin;
     struct stream_event write;
     struct stream_event close;
@@ -298,7 +301,10 @@ static void end_express(struct rpc_stream *stream)
     drop_waiting(stream);
     stream->status.queued_bytes = 0;
     stream->status.is_up = false;
-    express_wire_break(stream->express.wire);
+    express_wire_break(stream->express.wire, EXPRESS_CLOSED);
+    if (express_wire_fault(stream->express.wire) == EXPRESS_DAMAGED) {
+        rpc_peer_note_damage(stream->config.peer);
+    }
     if (rpc_link_end(link_of(stream), &stream->express,
                      GRPC_STATUS_UNAVAILABLE) == GRPC_STATUS_UNAVAILABLE) {
         rpc_peer_suspect(stream->config.peer, RPC_SYMPTOM_FAILED);
@@ -311,6 +317,8 @@ static int write_express(struct rpc_stream *stream, struct buf *frame)
 {
     stream->sent_size = frame->size;
     stream->status.n_sent++;
+    stream->stall_ms =
+        MIN(stream->stall_ms, clock_mono_ms() + EXPRESS_STALL_MS);
     return express_wire_send(
         stream->express.wire,
         &(struct express_frame){ .message = to_bytes(frame) });
@@ -346,6 +354,7 @@ static void open_express(struct rpc_stream *stream)
     stream->state = STREAM_EXPRESS;
     stream->status.n_opened++;
     stream->sent_size = 0;
+    stream->stall_ms = clock_mono_ms() + EXPRESS_STALL_MS;
     continue_express(
         stream, express_wire_send(
                     stream->express.wire,
@@ -504,12 +513,32 @@ static bool is_connecting(const struct rpc_streams *streams)
     return false;
 }
 
+/* Take the heartbeats, and return whether the wire is still sound. One may
+ * predate the last frames, whose loss then shows after the next frame. */
+static bool hear_express(struct rpc_stream *stream)
+{
+    struct express_wire *wire = stream->express.wire;
+    int64_t now_ms = clock_mono_ms();
+    struct express_frame frame;
+
+    if (express_wire_receive(wire, &frame) == 0) {
+        grpc_byte_buffer_destroy(frame.message);
+        express_wire_break(wire, EXPRESS_LOST);
+    } else if (express_wire_take_heard(wire)) {
+        stream->stall_ms =
+            stream->is_write_due ? now_ms + EXPRESS_STALL_MS : INT64_MAX;
+    } else if (now_ms >= stream->stall_ms) {
+        express_wire_break(wire, EXPRESS_STALLED);
+    }
+    return express_wire_fault(wire) == EXPRESS_SOUND;
+}
+
 static void check_express(struct rpc_stream *stream)
 {
-    if (stream->is_write_due) {
-        continue_express(stream, express_wire_flush(stream->express.wire));
-    } else if (express_wire_has_ended(stream->express.wire)) {
+    if (!hear_express(stream)) {
         end_express(stream);
+    } else if (stream->is_write_due) {
+        continue_express(stream, express_wire_flush(stream->express.wire));
     } else if (rpc_link_has_moved(link_of(stream), &stream->express)) {
         rpc_link_cancel(link_of(stream), &stream->express);
         end_express(stream);

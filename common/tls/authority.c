@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/tls/identity.h"
 #include "common/tls/pem_file.h"
 
@@ -83,17 +84,18 @@ static int fill(X509 *certificate,
                 EVP_PKEY *key,
                 int64_t valid_s)
 {
+    time_t now = clock_real_s();
     int rc = set_serial(certificate);
 
     if (rc == 0) {
         rc = set_name(X509_get_subject_name(certificate), name);
     }
-    if (rc == 0 &&
-        (X509_set_version(certificate, X509_VERSION_3) != 1 ||
-         X509_gmtime_adj(X509_getm_notBefore(certificate), -CLOCK_SKEW_S) ==
-             NULL ||
-         X509_gmtime_adj(X509_getm_notAfter(certificate), valid_s) == NULL ||
-         X509_set_pubkey(certificate, key) != 1)) {
+    if (rc == 0 && (X509_set_version(certificate, X509_VERSION_3) != 1 ||
+                    X509_time_adj(X509_getm_notBefore(certificate),
+                                  -CLOCK_SKEW_S, &now) == NULL ||
+                    X509_time_adj(X509_getm_notAfter(certificate), valid_s,
+                                  &now) == NULL ||
+                    X509_set_pubkey(certificate, key) != 1)) {
         rc = -ENOMEM;
     }
     return rc;

@@ -139,3 +139,13 @@ bool certificate_is_serial(const char *text)
 
     return n > 0 && n < CERTIFICATE_SERIAL_SIZE && text[n] == '\0';
 }
+
+void certificate_read_openssl_clock(void)
+{
+    ASN1_TIME *epoch = ASN1_TIME_set(NULL, 0);
+
+    if (epoch != NULL) {
+        (void)X509_cmp_current_time(epoch);
+    }
+    ASN1_TIME_free(epoch);
+}

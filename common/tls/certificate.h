@@ -28,3 +28,6 @@ uint64_t certificate_authority_id(const char *pem);
 
 /* Whether `text` has the form of certificate.serial. */
 bool certificate_is_serial(const char *text);
+
+/* Make OpenSSL read the clock by which it judges certificates by default. */
+void certificate_read_openssl_clock(void);

@@ -36,19 +36,6 @@ __attribute__((constructor)) static void keep_openssl(void)
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
 }
 
-/* Replaces time(2) for the whole process. OpenSSL reads it to date and to
- * verify certificates, and gRPC offers no way to give a handshake another time.
- * Otherwise a large step of the local clock would prevent new connections. */
-time_t time(time_t *timer)
-{
-    time_t now = (time_t)(clock_real_ns() / 1000000000);
-
-    if (timer != NULL) {
-        *timer = now;
-    }
-    return now;
-}
-
 /* ------------------------------------------------------------------ checks */
 
 /* The role in a "gabion:" URI, or NULL for any other name. */
@@ -168,7 +155,7 @@ static int describe_error(int error,
         return -EKEYEXPIRED;
     }
     if (error == X509_V_ERR_CERT_NOT_YET_VALID) {
-        time_t now = time(NULL);
+        time_t now = clock_real_s();
 
         (void)strftime(date, sizeof date, "%F", gmtime_r(&now, &tm));
         errmsg_set(msg,
@@ -214,6 +201,9 @@ static int check_signed(const struct pem_file *file,
     if (store != NULL && check != NULL &&
         X509_STORE_CTX_init(check, store, file->certificate, NULL) == 1) {
         X509_STORE_CTX_set_flags(check, flags);
+        if ((flags & X509_V_FLAG_NO_CHECK_TIME) == 0) {
+            X509_STORE_CTX_set_time(check, 0, clock_real_s());
+        }
         error = X509_verify_cert(check) == 1 ? X509_V_OK
                                              : X509_STORE_CTX_get_error(check);
     }
@@ -441,7 +431,7 @@ int64_t identity_expires_s(const struct identity *identity)
 
 bool identity_is_in_date(const struct identity *identity)
 {
-    int64_t now_s = time(NULL);
+    int64_t now_s = clock_real_s();
 
     return identity->issued_s <= now_s && now_s < identity->expires_s;
 }

@@ -8,6 +8,7 @@ common_sources += files(
   'join_token.c',
   'key_request.c',
   'pem_file.c',
+  'psk_stream.c',
   'role.c',
   'trust_bootstrap.c',
 )

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "cli/admin/mount_list.h"
+#include "common/clock.h"
 
 /* Replacing the authority's certificate affects every machine, so its warning
  * comes earlier. packaging/monitoring/alerts.yml has the same periods. */
@@ -24,7 +25,7 @@ struct check {
 
 static bool ends_within(int64_t ends_s, int64_t days)
 {
-    return ends_s > 0 && ends_s - time(NULL) <= days * DAY_S;
+    return ends_s > 0 && ends_s - clock_real_s() <= days * DAY_S;
 }
 
 static void warn(const struct check *check,
@@ -42,7 +43,7 @@ static void warn(const struct check *check,
         (void)strftime(date, sizeof date, "%F", &tm);
     }
     errmsg_set(&warning, "%s: its %s %s on %s; %s", holder, what,
-               end > time(NULL) ? "expires" : "expired", date, remedy);
+               end > clock_real_s() ? "expires" : "expired", date, remedy);
     check->report(warning.text, check->context);
 }
 

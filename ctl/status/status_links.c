@@ -45,7 +45,8 @@ static bool is_down_for_a_node(const struct cluster_status *status, uint32_t id)
         for (size_t j = 0; reply != NULL && j < reply->n_link_fault; j++) {
             const Gabion__LinkFault *fault = reply->link_fault[j];
 
-            if (fault->node == id && fault->relay == 0) {
+            if (fault->node == id && fault->relay == 0 &&
+                fault->kind != PATH_DAMAGE) {
                 return true;
             }
         }
@@ -204,6 +205,14 @@ static struct errmsg describe(const struct cluster_status *status,
                    end.text, others.text, cause->loss_percent,
                    is_single ? "the cables and switches between them"
                              : "the cable and switch port of ",
+                   is_single ? "" : end.text);
+    } else if (cause->kind == PATH_DAMAGE) {
+        errmsg_set(&text,
+                   "messages between %s and %s were damaged in the last hour, "
+                   "and were sent again: check %s%s",
+                   end.text, others.text,
+                   is_single ? "the network cards and switches between them"
+                             : "the network card, switch port and memory of ",
                    is_single ? "" : end.text);
     } else if (cause->kind == PATH_LARGE_OUT) {
         errmsg_set(

@@ -10,6 +10,7 @@
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_reuse.h"
 #include "common/array.h"
+#include "common/clock.h"
 #include "common/thread/lock_guard.h"
 
 /* Twice the number of clients that a cluster can have. */
@@ -71,7 +72,7 @@ struct callers_entry *callers_list(struct callers *callers,
                                    const struct cluster_map *map,
                                    size_t *ret_n)
 {
-    int64_t now_s = time(NULL);
+    int64_t now_s = clock_real_s();
     struct callers_entry *list;
 
     *ret_n = 0;

@@ -15,11 +15,12 @@
 #include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rpc/express/express_accept.h"
+#include "common/rpc/grpc/rpc_accept.h"
 
 #define LOG_PERIOD_MS 1000
 
@@ -132,15 +133,11 @@ struct caller {
     socklen_t size; /* used bytes of `address` */
 };
 
-/* Uses the system call directly, because main.c overrides accept4(). */
 static int raw_accept(int listener, int flags, struct caller *ret_caller)
 {
-    long fd;
-
     *ret_caller = (struct caller){ .size = sizeof ret_caller->address };
-    fd = syscall(SYS_accept4, listener, &ret_caller->address, &ret_caller->size,
-                 flags);
-    return fd >= 0 ? (int)fd : -errno;
+    return rpc_accept_raw(listener, (struct sockaddr *)&ret_caller->address,
+                          &ret_caller->size, flags);
 }
 
 static void refuse(int fd, const struct caller *caller, const char *why)
@@ -169,14 +166,16 @@ static void reserve_fd_locked(void)
 
 /* When the process is out of descriptors, the reserved one is used to accept
  * and close connections. Otherwise the queue would fill up and never wake an
- * edge-triggered poller again. Errors: -ECONNABORTED a connection was refused;
- * those of accept4(2) */
+ * edge-triggered poller again. Errors: -ECONNABORTED a connection was refused,
+ * or is an express one; those of accept4(2) */
 static int accept_one_locked(int listener, int flags, struct caller *ret_caller)
 {
     int fd = raw_accept(listener, flags, ret_caller);
     const char *why = NULL;
 
-    if (fd >= 0) {
+    if (fd >= 0 && express_accept(listener, fd)) {
+        fd = -ECONNABORTED;
+    } else if (fd >= 0) {
         why = admit_locked(fd, &ret_caller->address);
     } else if (fd == -EMFILE && reserved_fd >= 0) {
         (void)close(reserved_fd);

@@ -3,7 +3,8 @@
  * address gets at most half of that, so that one machine cannot lock out the
  * others. An excess connection is logged and closed before any byte is read.
  * The kernel closes the connection of a machine that has vanished, after about
- * a minute. Thread-safe. */
+ * a minute. Express connections are passed on and not counted, because they
+ * have a budget of their own. Thread-safe. */
 #pragma once
 
 #include <sys/socket.h>

@@ -10,6 +10,7 @@ storaged_sources += files(
   'raft_group.c',
   'raft_idle.c',
   'raft_lag.c',
+  'raft_library.c',
   'raft_memory.c',
   'raft_message.c',
   'raft_message_check.c',

@@ -14,5 +14,6 @@ storaged_sources += files(
   'page_watch.c',
   'redo_log.c',
   'schema_check.c',
+  'sql_self_check.c',
   'wal_vfs.c',
 )

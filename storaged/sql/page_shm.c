@@ -107,6 +107,13 @@ static bool is_open_elsewhere(int fd)
     return fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
 }
 
+bool page_shm_precedes_overwrite(int first, int n, int flags)
+{
+    return flags == (SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) &&
+           ((first == LOCK_CHECKPOINT && n == 1) ||
+            (first == LOCK_SECOND_READ && n > 1));
+}
+
 int page_shm_lock(struct page_shm *shm,
                   struct page_shm_user *user,
                   int fd,
@@ -115,12 +122,9 @@ int page_shm_lock(struct page_shm *shm,
                   int flags)
 {
     unsigned mask = ((1u << n) - 1) << first;
-    bool overwrites = (first == LOCK_CHECKPOINT && n == 1) ||
-                      (first == LOCK_SECOND_READ && n > 1);
     int code = SQLITE_OK;
 
-    if (flags == (SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) && overwrites &&
-        is_open_elsewhere(fd)) {
+    if (page_shm_precedes_overwrite(first, n, flags) && is_open_elsewhere(fd)) {
         return SQLITE_BUSY;
     }
     LOCK_GUARD(&shm->lock);

@@ -44,6 +44,9 @@ int page_shm_map(struct page_shm *shm,
                  size_t size,
                  void volatile **ret_memory);
 
+/* Whether SQLite takes this lock to checkpoint, or to restart the log. */
+bool page_shm_precedes_overwrite(int first, int n, int flags);
+
 /* `fd` is the main file, on which other processes hold their locks. */
 int page_shm_lock(struct page_shm *shm,
                   struct page_shm_user *user,

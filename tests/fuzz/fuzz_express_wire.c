@@ -1,9 +1,9 @@
 /* Mutated frames against the receiver of an express connection:
  * `fuzz_express_wire SEED SECONDS`.
  *
- * However the bytes are cut into pieces, sound frames must arrive. A plain
- * frame must have the text and the message that its bytes have. With keys, no
- * frame may arrive from the first changed byte on. */
+ * However the bytes are cut into pieces, sound frames must arrive, and a frame
+ * must have the text and the message that its bytes have. The frames are the
+ * same with TLS, whose records OpenSSL parses. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,17 +25,24 @@ struct pair {
     int fd;                    /* owned */
 };
 
-static struct pair open_pair(bool has_keys, bool is_server)
+/* The wire is a server's, and is open. */
+static struct pair open_pair(void)
 {
-    const struct express_ticket ticket = { .has_keys = has_keys,
-                                           .keys = { { 1 }, { 2 } } };
+    const struct express_ticket ticket = { .has_key = false };
+    uint8_t heartbeat[HEAD_SIZE];
+    struct pair pair;
     int fds[2];
 
     if (socketpair(AF_UNIX, SOCK_STREAM, 0, fds) != 0) {
         abort();
     }
-    return (struct pair){ express_wire_new(fds[0], &ticket, is_server),
-                          fds[1] };
+    pair = (struct pair){ express_wire_new(fds[0], &ticket, true), fds[1] };
+    if (send(pair.fd, &ticket.name, sizeof ticket.name, 0) < 0 ||
+        express_wire_open(pair.wire) != 0 ||
+        recv(pair.fd, heartbeat, sizeof heartbeat, 0) != HEAD_SIZE) {
+        abort();
+    }
+    return pair;
 }
 
 static void close_pair(const struct pair *pair)
@@ -44,10 +51,10 @@ static void close_pair(const struct pair *pair)
     (void)close(pair->fd);
 }
 
-static size_t make_frames(bool has_keys, uint8_t *ret_data)
+static size_t make_frames(uint8_t *ret_data)
 {
     static const char bytes[MESSAGE_SIZE_MAX] = "the beginning of a message";
-    const struct pair pair = open_pair(has_keys, false);
+    const struct pair pair = open_pair();
     ssize_t size;
 
     for (size_t n = 1 + fuzz_below(4); n > 0; n--) {
@@ -59,6 +66,9 @@ static size_t make_frames(bool has_keys, uint8_t *ret_data)
         };
 
         grpc_slice_unref(slice);
+        if (fuzz_one_in(4)) {
+            express_wire_send_heartbeat(pair.wire);
+        }
         (void)express_wire_send(pair.wire, &frame);
     }
     size = recv(pair.fd, ret_data, FUZZ_INPUT_SIZE_MAX, 0);
@@ -68,31 +78,31 @@ static size_t make_frames(bool has_keys, uint8_t *ret_data)
 
 /* Returns the bytes that the frame at `data` occupies, or 0 if it was received
  * wrongly. */
-static size_t measure(const struct express_frame *frame,
-                      const uint8_t *data,
-                      bool has_keys)
+static size_t measure(const struct express_frame *frame, const uint8_t *data)
 {
     const grpc_slice *slice = frame->message->data.raw.slice_buffer.slices;
     size_t size = grpc_byte_buffer_length(frame->message);
-    size_t text_size = data[4] | (size_t)data[5] << 8;
+    size_t start = 0;
+    size_t text_size;
 
-    if (has_keys) {
-        return HEAD_SIZE + strlen(frame->text) + size + FRAME_SEAL_TAG_SIZE;
+    while (memcmp(data + start, "\4\0\0\0\0\0\xff\xff", HEAD_SIZE) == 0) {
+        start += HEAD_SIZE; /* a heartbeat */
     }
-    data += HEAD_SIZE;
+    text_size = data[start + 4] | (size_t)data[start + 5] << 8;
+    data += start + HEAD_SIZE;
     return text_size <= EXPRESS_TEXT_MAX &&
                    memcmp(frame->text, data, text_size) == 0 &&
                    memcmp(GRPC_SLICE_START_PTR(*slice), data + text_size,
                           size) == 0
-               ? HEAD_SIZE + text_size + size
+               ? start + HEAD_SIZE + text_size + size
                : 0;
 }
 
 /* Returns how many bytes belong to frames that have arrived, or SIZE_MAX if one
  * was wrong. */
-static size_t feed(const uint8_t *data, size_t size, bool has_keys)
+static size_t feed(const uint8_t *data, size_t size)
 {
-    const struct pair pair = open_pair(has_keys, true);
+    const struct pair pair = open_pair();
     size_t n_accepted = 0;
     size_t n_sent = 0;
     int rc = -EAGAIN;
@@ -109,7 +119,7 @@ static size_t feed(const uint8_t *data, size_t size, bool has_keys)
         }
         rc = express_wire_receive(pair.wire, &frame);
         if (rc == 0) {
-            size_t n = measure(&frame, data + n_accepted, has_keys);
+            size_t n = measure(&frame, data + n_accepted);
 
             n_accepted = n > 0 ? n_accepted + n : SIZE_MAX;
             grpc_byte_buffer_destroy(frame.message);
@@ -121,32 +131,22 @@ static size_t feed(const uint8_t *data, size_t size, bool has_keys)
 
 static bool run_round(void)
 {
-    static uint8_t sound[FUZZ_INPUT_SIZE_MAX];
     static uint8_t data[FUZZ_INPUT_SIZE_MAX];
-    const bool has_keys = fuzz_one_in(2);
-    const size_t sound_size = make_frames(has_keys, sound);
-    size_t size = sound_size;
-    size_t n_accepted;
+    size_t size = make_frames(data);
 
-    memcpy(data, sound, size);
-    if (feed(data, size, has_keys) != size) {
+    if (feed(data, size) != size) {
         return fuzz_fail("a sound frame was lost");
     }
     for (size_t n = 1 + fuzz_below(3); n > 0; n--) {
         size = fuzz_mutate(data, size, sizeof data, HEAD_SIZE);
     }
-    n_accepted = feed(data, size, has_keys);
-    if (n_accepted > size) {
-        return fuzz_fail("a frame differs from its bytes");
-    }
-    return !has_keys ||
-           (n_accepted <= sound_size && memcmp(data, sound, n_accepted) == 0) ||
-           fuzz_fail("a changed frame was accepted");
+    return feed(data, size) <= size ||
+           fuzz_fail("a frame differs from its bytes");
 }
 
 static bool replay_frames(const struct fuzz_input *input)
 {
-    size_t n_accepted = feed(input->data, input->size, false);
+    size_t n_accepted = feed(input->data, input->size);
 
     return input->is_sound ? n_accepted == input->size
                            : n_accepted <= input->size;

@@ -5,6 +5,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,6 +38,7 @@ struct cut_links {
     bool is_cut[NODES_MAX];                  /* atomic */
     bool is_stopping;                        /* atomic */
     _Atomic int64_t delay_ms;
+    _Atomic enum cut_links_fault faults[2]; /* by the side that sends */
     pthread_t thread;
     struct pipe pipes[PIPES_MAX]; /* the thread's, as all that follows */
     size_t n_pipes;
@@ -114,14 +116,25 @@ static void take_connection(struct cut_links *links, const struct link *link)
 }
 
 /* False when the connection is at its end. */
-static bool forward(int from, int to)
+static bool forward(struct cut_links *links, struct pipe *pipe, unsigned side)
 {
     static char bytes[65536];
-    ssize_t n = recv(from, bytes, sizeof bytes, 0);
+    ssize_t n = recv(pipe->fd[side], bytes, sizeof bytes, 0);
+    enum cut_links_fault fault =
+        n > 3 ? atomic_exchange(&links->faults[side], CUT_LINKS_NONE)
+              : CUT_LINKS_NONE;
+    int to = pipe->fd[1 - side];
     ssize_t done = 0;
 
-    if (n <= 0) {
+    if (n <= 0 || fault == CUT_LINKS_RESET) {
         return false;
+    }
+    if (fault == CUT_LINKS_STALL) {
+        pipe->opens_ms = INT64_MAX;
+        return true;
+    }
+    if (fault != CUT_LINKS_NONE) {
+        bytes[fault == CUT_LINKS_FLIP_BODY ? n - 1 : 3] ^= 0x20;
     }
     while (done < n) {
         ssize_t sent = send(to, bytes + done, (size_t)(n - done), MSG_NOSIGNAL);
@@ -151,7 +164,7 @@ static void serve_pipes(struct cut_links *links, const struct pollfd *polled)
 
         for (unsigned side = 0; side < 2 && lives; side++) {
             if (polled[2 * i + side].revents != 0) {
-                lives = forward(pipe.fd[side], pipe.fd[1 - side]);
+                lives = forward(links, &pipe, side);
             }
         }
         if (lives) {
@@ -232,6 +245,13 @@ void cut_links_set(struct cut_links *links, uint32_t node, bool is_cut_off)
 void cut_links_delay(struct cut_links *links, int64_t ms)
 {
     links->delay_ms = ms;
+}
+
+void cut_links_strike(struct cut_links *links,
+                      enum cut_links_fault fault,
+                      bool is_reply)
+{
+    links->faults[is_reply] = fault;
 }
 
 void cut_links_free(struct cut_links *links)

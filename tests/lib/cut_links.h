@@ -21,5 +21,20 @@ void cut_links_set(struct cut_links *links, uint32_t node, bool is_cut);
 /* Hold back the first bytes of each new connection for `ms`. */
 void cut_links_delay(struct cut_links *links, int64_t ms);
 
+enum cut_links_fault {
+    CUT_LINKS_NONE,
+    CUT_LINKS_STALL,       /* it forwards nothing from then on */
+    CUT_LINKS_RESET,       /* it is closed */
+    CUT_LINKS_FLIP_BODY,   /* a bit of the last byte changes */
+    CUT_LINKS_FLIP_LENGTH, /* a TLS record seems 8 KiB longer */
+    CUT_LINKS_N_FAULTS
+};
+
+/* Let a fault strike the connection that next carries bytes in one direction.
+ */
+void cut_links_strike(struct cut_links *links,
+                      enum cut_links_fault fault,
+                      bool is_reply);
+
 /* NULL is allowed. */
 void cut_links_free(struct cut_links *links);

@@ -2,24 +2,21 @@
 
 #include <pthread.h>
 #include <string.h>
-#include <sys/syscall.h>
-#include <unistd.h>
 
 #include "common/rpc/express/express_accept.h"
+#include "common/rpc/grpc/rpc_accept.h"
 
 atomic_bool express_hook_is_on;
 atomic_uint express_hook_n_accepted;
 atomic_int express_hook_last_fd;
 
-int hooked_accept(int listener,
-                  void *address,
-                  void *size,
-                  int flags) __asm__("accept4");
-
-int hooked_accept(int listener, void *address, void *size, int flags)
+static int hooked_accept(int listener,
+                         struct sockaddr *ret_address,
+                         socklen_t *size,
+                         int flags)
 {
     for (;;) {
-        int fd = (int)syscall(SYS_accept4, listener, address, size, flags);
+        int fd = rpc_accept_raw(listener, ret_address, size, flags);
 
         if (fd < 0 || !express_hook_is_on || !express_accept(listener, fd)) {
             return fd;
@@ -27,6 +24,11 @@ int hooked_accept(int listener, void *address, void *size, int flags)
         express_hook_last_fd = fd;
         express_hook_n_accepted++;
     }
+}
+
+__attribute__((constructor)) static void install(void)
+{
+    rpc_accept_replace(hooked_accept);
 }
 
 bool express_hook_is_serving(void)

@@ -97,6 +97,7 @@ unit_tests = {
   'common/rpc/test_express.c': ['lib/cut_links.c', 'lib/express_hook.c', 'lib/identity_files.c', 'lib/rpc_world.c'],
   'common/rpc/test_express_wire.c': [],
   'common/rpc/test_rpc.c': ['lib/rpc_world.c'],
+  'common/rpc/test_rpc_grpc.c': ['lib/cut_links.c', 'lib/identity_files.c', 'lib/rpc_world.c'],
   'common/rpc/test_rpc_link.c': ['lib/cut_links.c', 'lib/rpc_world.c'],
   'common/rpc/test_rpc_message.c': [],
   'common/rpc/test_rpc_path.c': ['lib/rpc_world.c'],
@@ -331,6 +332,7 @@ unit_tests = {
   'storaged/scrub/test_db_files.c': ['lib/file_damage.c', 'lib/host_dirs.c',
     'lib/synthetic_store.c'],
   'storaged/scrub/test_deletion_guard.c': ['lib/block_fixture.c'],
+  'storaged/sql/test_library_checks.c': [],
   'storaged/sql/test_free_pages.c': ['lib/file_damage.c'],
   'storaged/sql/test_meta_replace.c': ['lib/meta_fixture.c'],
   'storaged/sql/test_meta_sql.c': [],
@@ -406,6 +408,7 @@ wrapped = {
     'file_store_note_removal',
              'file_store_disowned', 'file_store_hand_over', 'file_store_has_buffered', 'file_store_refusal',
              'meta_client_read_dir'],
+  'library_checks': ['sqlite3_exec'],
   'mount_sim': thread_sim + [
     'block_client_free', 'block_client_io', 'block_client_new', 'cluster_client_get_map',
     'rpc_client_new', 'rpc_client_set_identity', 'map_watch_new', 'map_watch_newest', 'map_watch_time',

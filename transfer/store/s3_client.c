@@ -191,7 +191,7 @@ static void add_headers(struct exchange *exchange)
 {
     char *const *values = exchange->client->access.values;
     const struct s3_call *call = exchange->call;
-    time_t now = time(NULL) + exchange->client->skew_s;
+    time_t now = clock_real_s() + exchange->client->skew_s;
     char text[HASH_TEXT_SIZE] = "";
     struct tm parts = { 0 };
 
@@ -363,7 +363,7 @@ static bool adopt_server_time(struct s3_client *client)
     time_t then = curl_getdate(reply_header(client, "Date"), NULL);
 
     if (then > 0) {
-        client->skew_s = then - time(NULL);
+        client->skew_s = then - clock_real_s();
     }
     return then > 0;
 }

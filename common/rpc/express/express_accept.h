@@ -1,5 +1,5 @@
 /* Express connections arrive at the port of their rpc_server, on which gRPC
- * listens. A program that wants them replaces accept4(2), and shows each new
+ * listens. A program that wants them uses rpc_accept.h, and shows each new
  * connection to this function. Without that, its servers offer none. */
 #pragma once
 

@@ -2,15 +2,22 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 #include <sys/epoll.h>
 
 #include <grpc/byte_buffer.h>
 
+#include "common/log.h"
 #include "common/rpc/rpc_request.h"
 #include "common/rpc/rpc_server_internal.h"
 #include "common/rpc/rpc_server_stream.h"
 #include "common/thread/lock_guard.h"
+
+/* A client closes its idle connections much sooner, unless it is frozen. */
+#define IDLE_MS 30000
+
+#define LOG_PERIOD_MS 10000
 
 static int watch(struct express_connection *connection,
                  int operation,
@@ -25,21 +32,27 @@ static int watch(struct express_connection *connection,
                : -errno;
 }
 
-/* Act on the result of sending. A broken wire raises an event. */
-static void note_sent_locked(struct express_connection *connection, int rc)
+/* Enter `state`, and wait for what the wire needs. A broken one raises an
+ * event. */
+static void enter_locked(struct express_connection *connection,
+                         enum express_state state)
 {
-    uint32_t events = express_wire_pollfd(connection->wire).events == POLLOUT
-                          ? EPOLLOUT
-                          : EPOLLIN;
+    uint32_t events =
+        express_wire_is_sending(connection->wire) ? EPOLLOUT : EPOLLIN;
 
     assert(connection->state != EXPRESS_RECEIVING &&
            connection->state != EXPRESS_ORPHANED);
-    connection->state = rc == 0 ? EXPRESS_RECEIVING : EXPRESS_SENDING;
-    if ((rc == 0 && connection->is_draining) ||
+    connection->state = state;
+    if ((state != EXPRESS_SENDING && connection->is_draining) ||
         (events != connection->events &&
          watch(connection, EPOLL_CTL_MOD, events) != 0)) {
-        express_wire_break(connection->wire);
+        express_wire_break(connection->wire, EXPRESS_CLOSED);
     }
+}
+
+static void note_sent_locked(struct express_connection *connection, int rc)
+{
+    enter_locked(connection, rc == 0 ? EXPRESS_RECEIVING : EXPRESS_SENDING);
 }
 
 void express_connection_reply(struct express_connection *connection,
@@ -70,13 +83,14 @@ static int advance(struct express_connection *connection,
     int rc = -EAGAIN;
 
     LOCK_GUARD(&connection->lock);
-    if (express_wire_is_broken(wire)) {
+    if (express_wire_fault(wire) != EXPRESS_SOUND) {
         return -ECONNRESET;
     }
     switch (connection->state) {
     case EXPRESS_NEW:
-        note_sent_locked(connection,
-                         express_wire_send(wire, &(struct express_frame){ 0 }));
+        enter_locked(connection, express_wire_open(wire) == 0
+                                     ? EXPRESS_RECEIVING
+                                     : EXPRESS_NEW);
         break;
     case EXPRESS_SENDING:
         note_sent_locked(connection, express_wire_flush(wire));
@@ -141,16 +155,31 @@ static int dispatch(struct express_connection *connection,
     return -EAGAIN;
 }
 
+static void log_damage(const struct express_connection *connection)
+{
+    static struct log_limit limit;
+    uint64_t n_more;
+
+    if (log_limit_allow(&limit, LOG_PERIOD_MS, &n_more) != 0) {
+        log_warn("the network has damaged a message, which was discarded "
+                 "peer=%s more=%" PRIu64,
+                 connection->caller.address, n_more);
+    }
+}
+
 static void end(struct express_connection *connection)
 {
     bool is_serving;
 
+    if (express_wire_fault(connection->wire) == EXPRESS_DAMAGED) {
+        log_damage(connection);
+    }
     if (connection->stream != NULL) {
         connection->stream->closed(connection->stream_state);
     }
     (void)pthread_mutex_lock(&connection->lock);
     assert(connection->state != EXPRESS_ORPHANED);
-    express_wire_break(connection->wire);
+    express_wire_break(connection->wire, EXPRESS_CLOSED);
     (void)watch(connection, EPOLL_CTL_DEL, 0);
     is_serving = connection->state == EXPRESS_SERVING;
     assert(!is_serving || connection->stream == NULL); /* it gets no reply */
@@ -177,12 +206,28 @@ void express_connection_serve(struct express_connection *connection)
     }
 }
 
+bool express_connection_check(struct express_connection *connection,
+                              int64_t now_ms)
+{
+    struct express_wire *wire = connection->wire;
+
+    LOCK_GUARD(&connection->lock);
+    if (connection->state == EXPRESS_SERVING ||
+        (connection->state == EXPRESS_RECEIVING &&
+         express_wire_take_heard(wire))) {
+        express_wire_send_heartbeat(wire);
+    } else if (now_ms >= express_wire_progress_ms(wire) + IDLE_MS) {
+        express_wire_break(wire, EXPRESS_CLOSED);
+    }
+    return connection->state == EXPRESS_SERVING;
+}
+
 void express_connection_drain(struct express_connection *connection)
 {
     LOCK_GUARD(&connection->lock);
     connection->is_draining = true;
     if (connection->state == EXPRESS_RECEIVING) {
-        express_wire_break(connection->wire);
+        express_wire_break(connection->wire, EXPRESS_CLOSED);
     }
 }
 

@@ -1,9 +1,9 @@
 /* The server's end of an express connection. It carries one call at a time, or
  * one stream.
  *
- *   NEW ──▶ SENDING ──sent──▶ RECEIVING ──a request──▶ SERVING ──▶ ORPHANED
- *              ▲                                          │  the wire ends
- *              └───────────────── the reply ──────────────┘
+ *   NEW ──opened──▶ RECEIVING ──a request──▶ SERVING ──▶ ORPHANED
+ *                       ▲                       │  the wire ends
+ *                       └── SENDING ◀── the reply
  *
  * The thread that polls the connection runs its handlers and ends it, except
  * that the reply ends an orphaned one. For the rpc_* modules only. */
@@ -54,6 +54,12 @@ void express_connection_close(struct express_connection *connection);
 
 /* Handle an event of the epoll set. */
 void express_connection_serve(struct express_connection *connection);
+
+/* Send a heartbeat if one is due, and end a connection that has long been idle.
+ * The polling thread calls this, so heartbeats also show that it runs. Returns
+ * whether a request is being served. */
+bool express_connection_check(struct express_connection *connection,
+                              int64_t now_ms);
 
 /* Reply to the request being served, and take over the message. From any
  * thread. The connection may have ended when this returns. */

@@ -8,14 +8,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <grpc/byte_buffer.h>
-
 #include "common/clock.h"
-#include "common/encoding.h"
 #include "common/rpc/rpc_probe.h"
 #include "common/rpc_address.h"
 
-#define DIAL_MS 1000
+/* The limit of each stage: getting the ticket, and using it. */
+#define STAGE_MS EXPRESS_STALL_MS
 
 /* Beyond this round trip gRPC's cost does not matter, and one shared connection
  * uses the link better than many that each start slowly. */
@@ -30,17 +28,6 @@ struct express_dial {
     struct express_wire *wire;
 };
 
-/* The time limit is that of gRPC's connections (rpc_args.c). Probes do not pass
- * through this connection, so TCP must notice if it alone is lost. */
-static void set_time_limits(int fd)
-{
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){ 2000 },
-                     sizeof(int));
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &(int){ 2 }, sizeof(int));
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &(int){ 2 }, sizeof(int));
-    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){ 1 }, sizeof(int));
-}
-
 /* `peer` is numeric, such as "ipv4:10.0.0.7:7700". */
 static int connect_to(struct express_dial *dial, const char *peer)
 {
@@ -54,9 +41,8 @@ static int connect_to(struct express_dial *dial, const char *peer)
     dial->fd = socket(address.ss_family,
                       SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (dial->fd < 0) {
-        return -errno;
+        return -EBUSY;
     }
-    set_time_limits(dial->fd);
     return connect(dial->fd, (struct sockaddr *)&address, sizeof address) ==
                        0 ||
                    errno == EINPROGRESS
@@ -67,34 +53,34 @@ static int connect_to(struct express_dial *dial, const char *peer)
 static int use_ticket(struct express_dial *dial)
 {
     struct rpc_probe_reply reply;
-    int rc;
 
     if (rpc_probe_result(dial->request) == -EINPROGRESS) {
         return -EAGAIN;
     }
-    rpc_probe_get_reply(dial->request, &reply);
+    rpc_probe_get_reply(dial->request, &dial->ticket, sizeof dial->ticket,
+                        &reply);
     rpc_probe_free(dial->request);
     dial->request = NULL;
+    dial->deadline_ms = clock_mono_ms() + STAGE_MS;
     if (reply.status != GRPC_STATUS_OK) {
         return reply.status == GRPC_STATUS_UNIMPLEMENTED ? -EOPNOTSUPP : -EBUSY;
     }
-    rc = encoding_from_hex(reply.details, sizeof dial->ticket,
-                           (uint8_t *)&dial->ticket);
-    return rc != 0 ? rc : connect_to(dial, reply.peer);
+    return reply.size == sizeof dial->ticket ? connect_to(dial, reply.peer)
+                                             : -EPROTO;
 }
 
-static int send_preamble(struct express_dial *dial)
+static int await_connection(struct express_dial *dial)
 {
-    const struct express_preamble *preamble = &dial->ticket.preamble;
-    ssize_t n = send(dial->fd, preamble, sizeof *preamble, MSG_NOSIGNAL);
     struct tcp_info info;
 
-    if (n != (ssize_t)sizeof *preamble) {
-        return n < 0 ? -errno : -ENOBUFS;
-    }
     if (getsockopt(dial->fd, IPPROTO_TCP, TCP_INFO, &info,
-                   &(socklen_t){ sizeof info }) == 0 &&
-        info.tcpi_rtt > NEAR_US) {
+                   &(socklen_t){ sizeof info }) != 0) {
+        return -errno;
+    }
+    if (info.tcpi_state != TCP_ESTABLISHED) {
+        return info.tcpi_state == TCP_SYN_SENT ? -EAGAIN : -ECONNREFUSED;
+    }
+    if (info.tcpi_rtt > NEAR_US) {
         return -EOPNOTSUPP;
     }
     dial->wire = express_wire_new(dial->fd, &dial->ticket, false);
@@ -104,7 +90,6 @@ static int send_preamble(struct express_dial *dial)
 
 int express_dial_step(struct express_dial *dial, struct express_wire **ret_wire)
 {
-    struct express_frame welcome;
     int rc;
 
     /* It is in exactly one stage, and thus has not ended. */
@@ -112,18 +97,19 @@ int express_dial_step(struct express_dial *dial, struct express_wire **ret_wire)
            1);
     rc = dial->request != NULL ? use_ticket(dial) : 0;
     if (rc == 0 && dial->wire == NULL) {
-        rc = send_preamble(dial);
+        rc = await_connection(dial);
     }
     if (rc == 0) {
-        rc = express_wire_receive(dial->wire, &welcome);
+        rc = express_wire_open(dial->wire);
     }
     if (rc == 0) {
-        grpc_byte_buffer_destroy(welcome.message);
         *ret_wire = dial->wire;
         dial->wire = NULL;
     }
-    return rc == -EAGAIN && clock_mono_ms() >= dial->deadline_ms ? -ETIMEDOUT
-                                                                 : rc;
+    if (rc == -EAGAIN && clock_mono_ms() >= dial->deadline_ms) {
+        return dial->request != NULL ? -EBUSY : -ETIMEDOUT;
+    }
+    return rc;
 }
 
 struct express_dial *express_dial_start(grpc_channel *channel,
@@ -134,7 +120,7 @@ struct express_dial *express_dial_start(grpc_channel *channel,
     if (dial == NULL) {
         return NULL;
     }
-    dial->deadline_ms = clock_mono_ms() + DIAL_MS;
+    dial->deadline_ms = clock_mono_ms() + STAGE_MS;
     dial->fd = -1;
     dial->request = rpc_probe_start(channel, NULL, cq, EXPRESS_TICKET_METHOD);
     if (dial->request == NULL) {

@@ -1,6 +1,6 @@
 /* The opening of one express connection, on the thread of the timers:
  *
- *   get a ticket over gRPC ──▶ connect ──▶ await the server's first frame */
+ *   get a ticket over gRPC ──▶ connect ──▶ open the wire */
 #pragma once
 
 #include "common/rpc/express/express_wire.h"
@@ -16,7 +16,8 @@ struct express_dial *express_dial_start(grpc_channel *channel,
  * Errors: -EAGAIN      Call again soon.
  *         -EOPNOTSUPP  The server has no express connections, or is too far
  *                      away to gain from one.
- *         any other    This attempt has failed. */
+ *         -EBUSY       There is no ticket, or no descriptor, at present.
+ *         any other    The connection has failed. */
 MUST_CHECK int express_dial_step(struct express_dial *dial,
                                  struct express_wire **ret_wire);
 

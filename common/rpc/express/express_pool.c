@@ -2,11 +2,13 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "common/log.h"
 #include "common/rpc/express/express_dial.h"
+#include "common/thread/backoff.h"
 
 /* A channel is busy from this many calls in a window. Opening a connection
  * costs about as much as it would have saved them. */
@@ -21,9 +23,22 @@
  * may have restarted meanwhile. */
 #define TRUSTED_MS 2
 
-/* How long only gRPC is used after a failure, and after a refusal. */
-#define FAILED_PAUSE_MS  5000
+/* Idle wires are checked this often, in case descriptors have become scarce. */
+#define YIELD_CHECK_MS 1000
+
+/* How long no wire is opened after the server had none to spare, and after it
+ * has refused to have any. */
+#define BUSY_PAUSE_MS    5000
 #define REFUSED_PAUSE_MS 60000
+
+/* The pause after a failure doubles within these bounds, until there has been
+ * no failure for a while after its end. A long one deserves a warning. */
+#define BACKOFF_MIN_MS     5000
+#define BACKOFF_WARNING_MS 20000
+#define BACKOFF_MAX_MS     320000
+#define FORGIVEN_MS        60000
+
+#define LOG_PERIOD_MS 60000
 
 static bool is_busy(const struct express_pool *pool)
 {
@@ -38,7 +53,7 @@ static bool may_grow(const struct express_pool *pool, int64_t now_ms)
     return is_busy(pool) && now_ms >= pool->pause_end_ms &&
            n_coming < MIN(pool->n_lent + 1, EXPRESS_POOL_DIALS_MAX) &&
            pool->n_lent + n_coming < EXPRESS_POOL_WIRES_MAX &&
-           express_wire_is_affordable();
+           express_budget_left() > 0;
 }
 
 struct express_wire *express_pool_take(struct express_pool *pool,
@@ -55,7 +70,7 @@ struct express_wire *express_pool_take(struct express_pool *pool,
     while (pool->n_idle > 0) {
         const struct idle_wire *idle = &pool->idle[--pool->n_idle];
 
-        assert(!express_wire_is_broken(idle->wire));
+        assert(express_wire_fault(idle->wire) == EXPRESS_SOUND);
         if (now_ms < idle->since_ms + TRUSTED_MS ||
             !express_wire_has_ended(idle->wire)) {
             pool->n_lent++;
@@ -75,22 +90,10 @@ static void add_idle(struct express_pool *pool,
                      int64_t now_ms)
 {
     assert(pool->n_idle + pool->n_lent < EXPRESS_POOL_WIRES_MAX);
-    assert(express_wire_pollfd(wire).events == POLLIN); /* all is sent */
+    assert(express_wire_fault(wire) == EXPRESS_SOUND &&
+           !express_wire_is_sending(wire));
     pool->idle[pool->n_idle++] = (struct idle_wire){ wire, now_ms };
-    pool->due_ms = MIN(pool->due_ms, now_ms + UNUSED_MS);
-}
-
-void express_pool_put(struct express_pool *pool,
-                      struct express_wire *wire,
-                      int64_t now_ms)
-{
-    assert(pool->n_lent > 0);
-    pool->n_lent--;
-    if (express_wire_is_broken(wire) || now_ms >= pool->busy_ms + UNUSED_MS) {
-        express_wire_free(wire);
-    } else {
-        add_idle(pool, wire, now_ms);
-    }
+    pool->due_ms = MIN(pool->due_ms, now_ms + YIELD_CHECK_MS);
 }
 
 static void close_idle(struct express_pool *pool, int64_t since_ms_max)
@@ -104,7 +107,7 @@ static void close_idle(struct express_pool *pool, int64_t since_ms_max)
     memmove(pool->idle, pool->idle + n, pool->n_idle * sizeof *pool->idle);
 }
 
-void express_pool_pause(struct express_pool *pool, int64_t now_ms)
+void express_pool_clear(struct express_pool *pool)
 {
     close_idle(pool, INT64_MAX);
     while (pool->n_dials > 0) {
@@ -112,7 +115,53 @@ void express_pool_pause(struct express_pool *pool, int64_t now_ms)
     }
     pool->n_wanted = 0;
     pool->due_ms = INT64_MAX;
-    pool->pause_end_ms = now_ms + FAILED_PAUSE_MS;
+}
+
+/* Failures during a pause have the cause that began it. */
+static void back_off(struct express_pool *pool,
+                     enum express_fault fault,
+                     int64_t now_ms)
+{
+    static struct log_limit limit;
+    const char *reason = express_budget_count(fault);
+    uint64_t n_more;
+
+    if (now_ms < pool->pause_end_ms) {
+        return;
+    }
+    pool->backoff_ms = backoff_next(
+        now_ms < pool->pause_end_ms + FORGIVEN_MS ? pool->backoff_ms : 0,
+        BACKOFF_MIN_MS, BACKOFF_MAX_MS);
+    pool->pause_end_ms = now_ms + pool->backoff_ms;
+    if (pool->backoff_ms >= BACKOFF_WARNING_MS &&
+        log_limit_allow(&limit, LOG_PERIOD_MS, &n_more) != 0) {
+        log_warn("express connections keep failing, so calls are slower: check "
+                 "firewalls and proxies, or set express to no"
+                 " peer=%s reason=%s pause_s=%" PRId64 " more=%" PRIu64,
+                 pool->target, reason, pool->backoff_ms / 1000, n_more);
+    }
+}
+
+/* Damage is no reason to prefer gRPC, where it would fail many calls at once.
+ */
+void express_pool_put(struct express_pool *pool,
+                      struct express_wire *wire,
+                      enum express_fault fault,
+                      int64_t now_ms)
+{
+    assert(pool->n_lent > 0);
+    pool->n_lent--;
+    if (fault == EXPRESS_SOUND && now_ms < pool->busy_ms + UNUSED_MS) {
+        add_idle(pool, wire, now_ms);
+        return;
+    }
+    express_wire_free(wire);
+    if (fault == EXPRESS_DAMAGED) {
+        (void)express_budget_count(fault);
+    } else if (fault == EXPRESS_LOST || fault == EXPRESS_STALLED) {
+        express_pool_clear(pool);
+        back_off(pool, fault, now_ms);
+    }
 }
 
 /* Returns whether the dial has ended. */
@@ -125,10 +174,14 @@ static bool step_dial(struct express_pool *pool,
 
     if (rc == 0) {
         add_idle(pool, wire, now_ms);
-    } else if (rc != -EAGAIN) {
-        log_debug("no express connection error=%s", err_text(rc));
+    } else if (rc == -EOPNOTSUPP || rc == -EBUSY) {
+        log_debug("no express connection peer=%s error=%s", pool->target,
+                  err_text(rc));
         pool->pause_end_ms =
-            now_ms + (rc == -EOPNOTSUPP ? REFUSED_PAUSE_MS : FAILED_PAUSE_MS);
+            MAX(pool->pause_end_ms,
+                now_ms + (rc == -EBUSY ? BUSY_PAUSE_MS : REFUSED_PAUSE_MS));
+    } else if (rc != -EAGAIN) {
+        back_off(pool, EXPRESS_UNOPENED, now_ms);
     }
     return rc != -EAGAIN;
 }
@@ -140,7 +193,9 @@ int64_t express_pool_check(struct express_pool *pool,
 {
     assert(pool->n_idle + pool->n_lent + pool->n_dials + pool->n_wanted <=
            EXPRESS_POOL_WIRES_MAX);
-    close_idle(pool, now_ms - UNUSED_MS);
+    close_idle(pool, pool->n_idle > 0 && express_budget_is_tight()
+                         ? INT64_MAX
+                         : now_ms - UNUSED_MS);
     for (unsigned i = pool->n_dials; i-- > 0;) {
         if (step_dial(pool, pool->dials[i], now_ms)) {
             express_dial_free(pool->dials[i]);
@@ -156,7 +211,7 @@ int64_t express_pool_check(struct express_pool *pool,
         }
     }
     pool->due_ms = pool->n_dials > 0  ? now_ms + DIAL_POLL_MS
-                   : pool->n_idle > 0 ? pool->idle[0].since_ms + UNUSED_MS
+                   : pool->n_idle > 0 ? now_ms + YIELD_CHECK_MS
                                       : INT64_MAX;
     return pool->due_ms;
 }

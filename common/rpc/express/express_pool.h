@@ -10,10 +10,11 @@
 #define EXPRESS_POOL_WIRES_MAX 32u
 #define EXPRESS_POOL_DIALS_MAX 4u
 
-/* A zeroed pool is empty. All fields but the first two are private. */
+/* A zeroed pool is empty. All fields but the first three are private. */
 struct express_pool {
-    bool is_bulk;   /* its calls carry blocks */
-    int64_t due_ms; /* for express_pool_check(), after a take or a put */
+    const char *target; /* borrowed: the server's address, for the log */
+    bool is_bulk;       /* its calls carry blocks */
+    int64_t due_ms;     /* for express_pool_check(), after a take or a put */
     struct idle_wire {
         struct express_wire *wire; /* owned */
         int64_t since_ms;
@@ -27,20 +28,23 @@ struct express_pool {
     unsigned n_takes;
     int64_t busy_ms;      /* when the channel was last busy */
     int64_t pause_end_ms; /* no dial starts before then */
+    int64_t backoff_ms;   /* the pause after the last failure; 0: none */
 };
 
 /* Borrow an idle wire. Returns NULL if there is none. */
 struct express_wire *express_pool_take(struct express_pool *pool,
                                        int64_t now_ms);
 
-/* Return a wire. It is closed if it is broken, or if the channel has long
- * ceased to be busy: a server has few, which heartbeats must not occupy. */
+/* Return a wire. It is closed if it has a fault, or if the channel has long
+ * ceased to be busy: a server has few, which rare calls must not occupy. After
+ * a fault the pool closes its idle wires, and opens none for a growing time. */
 void express_pool_put(struct express_pool *pool,
                       struct express_wire *wire,
+                      enum express_fault fault,
                       int64_t now_ms);
 
-/* Close all wires that are not lent, and open none for a while. */
-void express_pool_pause(struct express_pool *pool, int64_t now_ms);
+/* Close all wires that are not lent, and end all dials. */
+void express_pool_clear(struct express_pool *pool);
 
 /* From a timer: open and close wires. Returns the time of the next check. */
 int64_t express_pool_check(struct express_pool *pool,

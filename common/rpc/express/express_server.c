@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -22,6 +23,12 @@
 #define TICKET_MS   2000
 #define EVENTS_MAX  32
 
+/* How often connections are checked while none is in use. */
+#define IDLE_CHECK_MS 2000
+
+/* The first packet of a client is no larger. */
+#define GREETING_SIZE_MAX 1024u
+
 struct issued {
     struct express_ticket ticket;
     struct rpc_caller_record caller;
@@ -29,6 +36,7 @@ struct issued {
 };
 
 struct loop {
+    struct express_server *server; /* borrowed */
     struct worker worker;
     bool is_started; /* the descriptors are open */
     int epoll_fd;    /* owned */
@@ -56,15 +64,50 @@ static LIST_HEAD(, express_server) servers;
 
 /* ------------------------------------------------------------------ threads */
 
+/* Check the connections of a thread. Returns when to do so again. */
+static int64_t check_connections(const struct loop *loop, int64_t now_ms)
+{
+    bool must_yield = express_budget_is_tight();
+    struct express_connection *connection;
+    int64_t next_ms = INT64_MAX;
+
+    LOCK_GUARD(&lock);
+    LIST_FOREACH (connection, &loop->server->connections, link) {
+        bool is_serving;
+
+        if (connection->epoll_fd != loop->epoll_fd) {
+            continue;
+        }
+        if (must_yield) {
+            express_connection_drain(connection);
+        }
+        is_serving = express_connection_check(connection, now_ms);
+        next_ms = MIN(next_ms, now_ms + (is_serving ? EXPRESS_HEARTBEAT_MS
+                                                    : IDLE_CHECK_MS));
+    }
+    return next_ms;
+}
+
 /* worker_step */
 static int64_t run_loop(void *context)
 {
     const struct loop *loop = context;
     struct epoll_event events[EVENTS_MAX];
+    int64_t check_ms = INT64_MAX;
 
     for (;;) {
-        int n = epoll_wait(loop->epoll_fd, events, EVENTS_MAX, -1);
+        int64_t now_ms = clock_mono_ms();
+        int n;
 
+        if (now_ms >= check_ms) {
+            check_ms = check_connections(loop, now_ms);
+        }
+        n = epoll_wait(loop->epoll_fd, events, EVENTS_MAX,
+                       check_ms != INT64_MAX ? (int)(check_ms - now_ms) : -1);
+        if (n > 0) {
+            now_ms = clock_mono_ms();
+            check_ms = MIN(check_ms, now_ms + EXPRESS_HEARTBEAT_MS);
+        }
         for (int i = 0; i < n; i++) {
             if (events[i].data.ptr == NULL) {
                 return WORKER_NO_TIMER;
@@ -156,7 +199,7 @@ static void adopt_locked(struct express_server *server,
 
 /* Takes over `fd`. */
 static void redeem_locked(struct express_server *server,
-                          const struct express_preamble *preamble,
+                          const void *name,
                           int fd)
 {
     int64_t now_ms = clock_mono_ms();
@@ -165,7 +208,8 @@ static void redeem_locked(struct express_server *server,
         struct issued *issued = &server->issued[i];
 
         if (now_ms < issued->end_ms &&
-            memcmp(&issued->ticket.preamble, preamble, sizeof *preamble) == 0) {
+            memcmp(&issued->ticket.name, name, sizeof issued->ticket.name) ==
+                0) {
             adopt_locked(server, issued, fd);
             explicit_bzero(issued, sizeof *issued);
             return;
@@ -195,27 +239,71 @@ static struct express_server *find_server_locked(int listener)
 
 /* Every client speaks first. With TCP_DEFER_ACCEPT, its first bytes are there
  * when the connection is accepted. The connection that fetches the first ticket
- * sets that option in time. */
+ * sets that option in time. With TLS, the name is somewhere in the ClientHello,
+ * and the handshake then shows whether the client has the key. */
 bool express_accept(int listener, int fd)
 {
-    struct express_preamble preamble;
-    const ssize_t size = sizeof preamble;
+    uint8_t greeting[GREETING_SIZE_MAX];
     struct express_server *server;
+    const uint8_t *name;
+    ssize_t size;
 
     LOCK_GUARD(&lock);
-    server = find_server_locked(listener);
+    server = express_budget_is_enabled() ? find_server_locked(listener) : NULL;
     if (server == NULL) {
         return false;
     }
     server->is_reachable = setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT,
                                       &(int){ 1 }, sizeof(int)) == 0;
-    if (recv(fd, &preamble, sizeof preamble, MSG_PEEK | MSG_DONTWAIT) != size ||
-        memcmp(preamble.magic, EXPRESS_MAGIC, sizeof preamble.magic) != 0 ||
-        recv(fd, &preamble, sizeof preamble, MSG_DONTWAIT) != size) {
+    size = recv(fd, greeting, sizeof greeting, MSG_PEEK | MSG_DONTWAIT);
+    if (size < (ssize_t)sizeof(struct express_name)) {
         return false;
     }
-    redeem_locked(server, &preamble, fd);
+    /* Plain gRPC may carry any bytes, such as those of a file. */
+    if (!server->is_secure) {
+        size = sizeof(struct express_name);
+    }
+    name = memmem(greeting, (size_t)size, EXPRESS_MAGIC, strlen(EXPRESS_MAGIC));
+    if (name == NULL ||
+        greeting + size - name < (ssize_t)sizeof(struct express_name)) {
+        return false;
+    }
+    redeem_locked(server, name, fd);
     return true;
+}
+
+/* ------------------------------------------------------------------ tickets */
+
+static bool is_same_caller(const struct rpc_caller_record *a,
+                           const struct rpc_caller_record *b)
+{
+    return !a->is_authenticated ||
+           (a->role.kind == b->role.kind && a->role.id == b->role.id &&
+            strcmp(a->role.name, b->role.name) == 0);
+}
+
+/* A caller may have as many connections as are left for others, so that none
+ * can take them all. Tickets count as connections. */
+static bool has_room_locked(const struct express_server *server,
+                            const struct rpc_caller_record *caller,
+                            int64_t now_ms)
+{
+    const struct express_connection *connection;
+    unsigned n_issued = 0;
+    unsigned n_own = 0;
+    unsigned n_own_issued = 0;
+
+    LIST_FOREACH (connection, &server->connections, link) {
+        n_own += is_same_caller(&connection->caller, caller);
+    }
+    for (unsigned i = 0; i < TICKETS_MAX; i++) {
+        if (now_ms < server->issued[i].end_ms) {
+            n_issued++;
+            n_own_issued += is_same_caller(&server->issued[i].caller, caller);
+        }
+    }
+    return n_own_issued + n_issued < TICKETS_MAX &&
+           n_own + n_own_issued + n_issued < express_budget_left();
 }
 
 int express_server_issue(struct express_server *server,
@@ -223,27 +311,26 @@ int express_server_issue(struct express_server *server,
                          struct express_ticket *ret_ticket)
 {
     int64_t now_ms = clock_mono_ms();
-    unsigned i = 0;
+    struct issued *issued = server->issued;
 
     LOCK_GUARD(&lock);
-    if (!server->is_reachable ||
+    if (!server->is_reachable || !express_budget_is_enabled() ||
         (server->is_secure && !caller->is_authenticated)) {
         return -ENOSYS;
     }
-    while (i < TICKETS_MAX && now_ms < server->issued[i].end_ms) {
-        i++;
-    }
-    if (i == TICKETS_MAX || server->is_draining ||
-        !express_wire_is_affordable() ||
+    if (server->is_draining || !has_room_locked(server, caller, now_ms) ||
         getrandom(ret_ticket, sizeof *ret_ticket, GRND_NONBLOCK) !=
             (ssize_t)sizeof *ret_ticket) {
         return -EAGAIN;
     }
-    memcpy(ret_ticket->preamble.magic, EXPRESS_MAGIC,
-           sizeof ret_ticket->preamble.magic);
-    ret_ticket->has_keys = server->is_secure;
-    server->issued[i] =
-        (struct issued){ *ret_ticket, *caller, now_ms + TICKET_MS };
+    while (now_ms < issued->end_ms) {
+        issued++;
+        assert(issued < server->issued + TICKETS_MAX);
+    }
+    memcpy(ret_ticket->name.magic, EXPRESS_MAGIC,
+           sizeof ret_ticket->name.magic);
+    ret_ticket->has_key = server->is_secure;
+    *issued = (struct issued){ *ret_ticket, *caller, now_ms + TICKET_MS };
     return 0;
 }
 
@@ -264,6 +351,9 @@ int express_server_new(struct rpc_server *rpc,
     server->rpc = rpc;
     server->is_secure = is_secure;
     server->n_loops = n_threads;
+    for (unsigned i = 0; i < n_threads; i++) {
+        server->loops[i].server = server;
+    }
     clock_cond_init(&server->emptied);
     LOCK_GUARD(&lock);
     LIST_INSERT_HEAD(&servers, server, link);
@@ -304,7 +394,7 @@ void express_server_stop(struct express_server *server, int64_t deadline_ms)
     assert(server->is_draining);
     await_empty_locked(server, deadline_ms);
     LIST_FOREACH (connection, &server->connections, link) {
-        express_wire_break(connection->wire);
+        express_wire_break(connection->wire, EXPRESS_CLOSED);
     }
     await_empty_locked(server, INT64_MAX);
 }
@@ -322,5 +412,6 @@ void express_server_free(struct express_server *server)
         stop_loop(&server->loops[i]);
     }
     (void)pthread_cond_destroy(&server->emptied);
+    explicit_bzero(server->issued, sizeof server->issued);
     free(server);
 }

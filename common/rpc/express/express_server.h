@@ -18,9 +18,11 @@ MUST_CHECK int express_server_new(struct rpc_server *rpc,
 
 /* Issue a ticket for a connection whose calls count as those of `caller`.
  *
- * Errors: -ENOSYS  The program does not call express_accept(), or the server
- *                  uses TLS and the caller has no certificate.
- *         -EAGAIN  The server has enough connections, or is stopping. */
+ * Errors: -ENOSYS  The program does not call express_accept(), express
+ *                  connections are disabled, or the server uses TLS and the
+ *                  caller has no certificate.
+ *         -EAGAIN  The server or the caller has enough connections, or the
+ *                  server is stopping. */
 MUST_CHECK int express_server_issue(struct express_server *server,
                                     const struct rpc_caller_record *caller,
                                     struct express_ticket *ret_ticket);

@@ -9,31 +9,24 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <grpc/byte_buffer.h>
 #include <grpc/slice.h>
 
+#include "common/clock.h"
 #include "common/rpc/rpc_message.h"
 
-#define WIRES_MAX 512u
-
-/* Wires get this fraction of RLIMIT_NOFILE. */
-#define DESCRIPTOR_DIVISOR 8u
-
-/* So much is encrypted or decrypted at a time, while it is in the processor's
- * cache. A small message with 64 KiB of data fits. */
-#define CHUNK_SIZE (68u << 10)
-
-/* A frame of up to this size takes one system call. */
+/* A frame of up to this size takes one read. */
 #define START_SIZE 4608u
 
 #define SIZE_SIZE sizeof(uint32_t)
 
 /* The head of a frame, and the two slices of rpc_message_pack(). */
 #define PIECES_MAX 3u
+
+#define HEARTBEAT_STATUS 0xffffu
 
 /* The beginning of a body. */
 struct header {
@@ -44,135 +37,228 @@ struct header {
 #define BODY_SIZE_MAX \
     (sizeof(struct header) + EXPRESS_TEXT_MAX + RPC_STREAM_FRAME_MAX)
 
+_Static_assert(sizeof(struct express_name) == PSK_STREAM_IDENTITY_SIZE,
+               "a name is the identity of a key");
+
 struct output {
-    struct frame_seal *seal;         /* owned; NULL: plain text */
     grpc_byte_buffer *message;       /* owned; may be NULL */
     struct iovec pieces[PIECES_MAX]; /* what is left of `head` and `message` */
     size_t n_left;                   /* their bytes */
-    uint8_t *backlog; /* owned: encrypted, but not sent; may be NULL */
-    size_t backlog_size;
     uint8_t head[SIZE_SIZE + sizeof(struct header) + EXPRESS_TEXT_MAX];
 };
 
 struct input {
-    struct frame_seal *seal; /* owned; NULL: plain text */
-    size_t body_size;        /* 0: no frame has begun */
-    grpc_slice frame;        /* owned: its body and tag */
-    size_t n_received;       /* of `frame` */
+    size_t body_size;  /* 0: no frame has begun */
+    grpc_slice body;   /* owned */
+    size_t n_received; /* of `body` */
     size_t start_size;
     char text[EXPRESS_TEXT_MAX + 1];
     uint8_t start[START_SIZE]; /* the first bytes of the next frames */
 };
 
 struct express_wire {
-    int fd; /* owned */
-    atomic_bool is_broken;
+    int fd;                 /* owned */
+    struct psk_stream *tls; /* owned; NULL: plain text */
+    _Atomic enum express_fault fault;
+    bool is_server;
+    bool is_greeted; /* the handshake is over, or the name has passed */
+    bool has_heard;
+    int64_t progress_ms;
     struct output out;
     struct input in;
 };
-
-static atomic_uint n_wires; /* in the process */
 
 static int note_result(struct express_wire *wire, int rc)
 {
     if (rc == 0 || rc == -EAGAIN) {
         return rc;
     }
-    express_wire_break(wire);
+    express_wire_break(wire, rc == -EBADMSG ? EXPRESS_DAMAGED : EXPRESS_LOST);
     return -ECONNRESET;
+}
+
+/* ---------------------------------------------------------------- receiving */
+
+static ssize_t receive_some(struct express_wire *wire,
+                            uint8_t *ret_data,
+                            size_t size)
+{
+    ssize_t n;
+
+    if (wire->tls != NULL) {
+        n = psk_stream_read(wire->tls, ret_data, size);
+    } else {
+        n = recv(wire->fd, ret_data, size, MSG_DONTWAIT);
+        n = n > 0 ? n : n < 0 && errno == EAGAIN ? -EAGAIN : -ECONNRESET;
+    }
+    if (n > 0) {
+        wire->has_heard = true;
+        wire->progress_ms = clock_mono_ms();
+    }
+    return n;
+}
+
+static int fill_start(struct express_wire *wire, size_t size_min)
+{
+    struct input *in = &wire->in;
+
+    while (in->start_size < size_min) {
+        ssize_t n = receive_some(wire, in->start + in->start_size,
+                                 sizeof in->start - in->start_size);
+
+        if (n < 0) {
+            return (int)n;
+        }
+        in->start_size += (size_t)n;
+    }
+    return 0;
+}
+
+static void drop_start(struct input *in, size_t size)
+{
+    assert(size <= in->start_size);
+    in->start_size -= size;
+    memmove(in->start, in->start + size, in->start_size);
+}
+
+/* Receive the first eight bytes of a frame. */
+static int begin_frame(struct express_wire *wire, bool *ret_is_heartbeat)
+{
+    struct input *in = &wire->in;
+    struct header header;
+    uint32_t size;
+    int rc = fill_start(wire, SIZE_SIZE + sizeof header);
+
+    if (rc != 0) {
+        return rc;
+    }
+    memcpy(&size, in->start, SIZE_SIZE);
+    memcpy(&header, in->start + SIZE_SIZE, sizeof header);
+    size = le32toh(size);
+    if (size < sizeof header || size > BODY_SIZE_MAX ||
+        le16toh(header.text_size) >
+            MIN(EXPRESS_TEXT_MAX, size - sizeof header)) {
+        return -EBADMSG;
+    }
+    *ret_is_heartbeat =
+        size == sizeof header && le16toh(header.status) == HEARTBEAT_STATUS;
+    in->n_received = MIN(size, in->start_size - SIZE_SIZE);
+    if (!*ret_is_heartbeat) {
+        in->body_size = size;
+        in->body = grpc_slice_malloc(size);
+        memcpy(GRPC_SLICE_START_PTR(in->body), in->start + SIZE_SIZE,
+               in->n_received);
+    }
+    drop_start(in, SIZE_SIZE + in->n_received);
+    return 0;
+}
+
+static void end_frame(struct input *in, struct express_frame *ret_frame)
+{
+    const uint8_t *body = GRPC_SLICE_START_PTR(in->body);
+    struct header header;
+    grpc_slice message;
+    size_t text_size;
+
+    assert(in->body_size >= sizeof header && in->n_received == in->body_size);
+    memcpy(&header, body, sizeof header);
+    text_size = le16toh(header.text_size);
+    memcpy(in->text, body + sizeof header, text_size);
+    in->text[text_size] = '\0';
+    message = grpc_slice_sub_no_ref(in->body, sizeof header + text_size,
+                                    in->body_size);
+    *ret_frame =
+        (struct express_frame){ (grpc_status_code)le16toh(header.status),
+                                in->text,
+                                grpc_raw_byte_buffer_create(&message, 1) };
+    grpc_slice_unref(in->body);
+    in->body_size = 0;
+}
+
+int express_wire_receive(struct express_wire *wire,
+                         struct express_frame *ret_frame)
+{
+    struct input *in = &wire->in;
+    bool is_heartbeat;
+    int rc = 0;
+
+    assert(wire->is_greeted);
+    while (rc == 0 && in->body_size == 0) {
+        rc = begin_frame(wire, &is_heartbeat);
+    }
+    while (rc == 0 && in->n_received < in->body_size) {
+        ssize_t n =
+            receive_some(wire, GRPC_SLICE_START_PTR(in->body) + in->n_received,
+                         in->body_size - in->n_received);
+
+        rc = (int)MIN(n, 0);
+        in->n_received += (size_t)MAX(n, 0);
+    }
+    if (rc == 0) {
+        end_frame(in, ret_frame);
+    }
+    return note_result(wire, rc);
+}
+
+bool express_wire_has_input(const struct express_wire *wire)
+{
+    return wire->in.start_size > 0 ||
+           (wire->tls != NULL && psk_stream_has_input(wire->tls));
 }
 
 /* ------------------------------------------------------------------ sending */
 
-static bool is_sending(const struct output *out)
+bool express_wire_is_sending(const struct express_wire *wire)
 {
-    return out->n_left > 0 || out->backlog != NULL;
+    return wire->out.n_left > 0 ||
+           (wire->tls != NULL && psk_stream_has_backlog(wire->tls));
 }
 
-/* Drop the next `size` bytes, after encrypting them unless `ret_data` is NULL.
- */
-static void consume(struct output *out, size_t size, uint8_t *ret_data)
+static void drop_sent(struct output *out, size_t size)
 {
-    size_t at = 0;
-
     assert(size <= out->n_left);
     out->n_left -= size;
-    for (struct iovec *piece = out->pieces; at < size; piece++) {
-        size_t n = MIN(size - at, piece->iov_len);
+    for (struct iovec *piece = out->pieces; size > 0; piece++) {
+        size_t n = MIN(size, piece->iov_len);
 
-        if (ret_data != NULL) {
-            frame_seal_apply(out->seal, piece->iov_base, n, ret_data + at);
-        }
         *piece = (struct iovec){ (uint8_t *)piece->iov_base + n,
                                  piece->iov_len - n };
-        at += n;
+        size -= n;
     }
 }
 
-static int send_plain(struct express_wire *wire)
+static int send_some(struct express_wire *wire)
 {
     const struct msghdr message = { .msg_iov = wire->out.pieces,
                                     .msg_iovlen = PIECES_MAX };
-    ssize_t n = sendmsg(wire->fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
+    ssize_t n;
 
-    if (n < 0) {
-        return -errno;
+    if (wire->tls == NULL) {
+        n = sendmsg(wire->fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
+        n = n >= 0 ? n : errno == EAGAIN ? -EAGAIN : -ECONNRESET;
+    } else if (psk_stream_has_backlog(wire->tls)) {
+        n = psk_stream_flush(wire->tls);
+    } else {
+        n = psk_stream_write(wire->tls, wire->out.pieces, PIECES_MAX);
     }
-    consume(&wire->out, (size_t)n, NULL);
+    if (n < 0) {
+        return (int)n;
+    }
+    drop_sent(&wire->out, (size_t)n);
+    wire->progress_ms = clock_mono_ms();
     return 0;
 }
 
-/* What the socket does not take becomes the backlog, which `data` may be. */
-static int send_encrypted(struct express_wire *wire,
-                          const uint8_t *data,
-                          size_t size)
+/* A peer that has received a damaged record says so before it closes. */
+static int find_send_error(struct express_wire *wire)
 {
-    struct output *out = &wire->out;
-    ssize_t n =
-        send(wire->fd, data, size,
-             MSG_DONTWAIT | MSG_NOSIGNAL | (out->n_left > 0 ? MSG_MORE : 0));
-    size_t n_sent = n > 0 ? (size_t)n : 0;
+    uint8_t ignored[START_SIZE];
+    ssize_t n = 1;
 
-    assert(out->backlog == NULL || data == out->backlog);
-    if (n < 0 && errno != EAGAIN) {
-        return -ECONNRESET;
+    while (n > 0 && wire->tls != NULL && wire->fault == EXPRESS_SOUND) {
+        n = psk_stream_read(wire->tls, ignored, sizeof ignored);
     }
-    if (n_sent == size) {
-        free(out->backlog);
-        out->backlog = NULL;
-        return 0;
-    }
-    out->backlog_size = size - n_sent;
-    if (out->backlog == NULL) {
-        out->backlog = malloc(out->backlog_size);
-    }
-    if (out->backlog == NULL) {
-        return -ENOMEM;
-    }
-    memmove(out->backlog, data + n_sent, out->backlog_size);
-    return -EAGAIN;
-}
-
-static int send_chunk(struct express_wire *wire)
-{
-    uint8_t space[SIZE_SIZE + CHUNK_SIZE + FRAME_SEAL_TAG_SIZE];
-    struct output *out = &wire->out;
-    size_t size = out->pieces[0].iov_base == out->head ? SIZE_SIZE : 0;
-    size_t n = MIN(out->n_left - size, CHUNK_SIZE);
-    uint8_t *chunk = space + CHUNK_SIZE - n; /* where the stack is in use */
-
-    assert(n > 0 && out->backlog == NULL);
-    memcpy(chunk, out->head, size);
-    consume(out, size, NULL);
-    consume(out, n, chunk + size);
-    size += n;
-    if (out->n_left == 0) {
-        if (frame_seal_end(out->seal, chunk + size) != 0) {
-            return -EBADMSG;
-        }
-        size += FRAME_SEAL_TAG_SIZE;
-    }
-    return send_encrypted(wire, chunk, size);
+    return n == -EBADMSG ? -EBADMSG : -ECONNRESET;
 }
 
 static void release_message(struct output *out)
@@ -185,22 +271,15 @@ static void release_message(struct output *out)
 
 int express_wire_flush(struct express_wire *wire)
 {
-    struct output *out = &wire->out;
     int rc = 0;
 
-    while (rc == 0 && is_sending(out)) {
-        if (wire->is_broken) {
-            rc = -ECONNRESET;
-        } else if (out->backlog != NULL) {
-            rc = send_encrypted(wire, out->backlog, out->backlog_size);
-        } else {
-            rc = out->seal != NULL ? send_chunk(wire) : send_plain(wire);
-        }
+    while (rc == 0 && express_wire_is_sending(wire)) {
+        rc = wire->fault == EXPRESS_SOUND ? send_some(wire) : -ECONNRESET;
     }
     if (rc == 0) {
-        release_message(out);
+        release_message(&wire->out);
     }
-    return note_result(wire, rc);
+    return note_result(wire, rc == -ECONNRESET ? find_send_error(wire) : rc);
 }
 
 static void add_message(struct output *out, grpc_byte_buffer *message)
@@ -218,168 +297,122 @@ static void add_message(struct output *out, grpc_byte_buffer *message)
     out->n_left += slices->length;
 }
 
-int express_wire_send(struct express_wire *wire,
-                      const struct express_frame *frame)
+/* A broken wire may still have a part of its last frame. */
+static int send_frame(struct express_wire *wire,
+                      unsigned status,
+                      const char *text,
+                      grpc_byte_buffer *message)
 {
     struct output *out = &wire->out;
-    const char *text = frame->text != NULL ? frame->text : "";
     size_t text_size = strnlen(text, EXPRESS_TEXT_MAX);
     const struct header header = { htole16((uint16_t)text_size),
-                                   htole16((uint16_t)frame->status) };
-    uint32_t body_size;
+                                   htole16((uint16_t)status) };
 
-    assert(!is_sending(out) && out->message == NULL);
+    assert(wire->fault != EXPRESS_SOUND ||
+           (wire->is_greeted && out->n_left == 0 && out->message == NULL));
+    release_message(out);
     out->n_left = SIZE_SIZE + sizeof header + text_size;
     out->pieces[0] = (struct iovec){ out->head, out->n_left };
-    if (frame->message != NULL) {
-        add_message(out, frame->message);
+    if (message != NULL) {
+        add_message(out, message);
     }
-    body_size = (uint32_t)(out->n_left - SIZE_SIZE);
-    memcpy(out->head, &(uint32_t){ htole32(body_size) }, SIZE_SIZE);
+    memcpy(out->head,
+           &(uint32_t){ htole32((uint32_t)(out->n_left - SIZE_SIZE)) },
+           SIZE_SIZE);
     memcpy(out->head + SIZE_SIZE, &header, sizeof header);
     memcpy(out->head + SIZE_SIZE + sizeof header, text, text_size);
-    if (out->seal != NULL) {
-        frame_seal_begin(out->seal, body_size);
-    }
+    wire->has_heard = false;
     return express_wire_flush(wire);
 }
 
-/* ---------------------------------------------------------------- receiving */
-
-static ssize_t receive_some(int fd, uint8_t *ret_data, size_t size)
+int express_wire_send(struct express_wire *wire,
+                      const struct express_frame *frame)
 {
-    ssize_t n = recv(fd, ret_data, size, MSG_DONTWAIT);
-
-    if (n > 0) {
-        return n;
-    }
-    return n < 0 && errno == EAGAIN ? -EAGAIN : -ECONNRESET;
+    return send_frame(wire, frame->status,
+                      frame->text != NULL ? frame->text : "", frame->message);
 }
 
-static uint8_t *next_byte(struct input *in)
+void express_wire_send_heartbeat(struct express_wire *wire)
 {
-    return GRPC_SLICE_START_PTR(in->frame) + in->n_received;
+    assert(wire->is_server);
+    if (send_frame(wire, HEARTBEAT_STATUS, "", NULL) != 0) {
+        express_wire_break(wire, EXPRESS_STALLED);
+    }
 }
 
-/* Count the bytes that have arrived at next_byte(), and decrypt them. */
-static void note_received(struct input *in, size_t size)
+/* ------------------------------------------------------------------ opening */
+
+static int greet(struct express_wire *wire)
 {
-    assert(size <= GRPC_SLICE_LENGTH(in->frame) - in->n_received);
-    if (in->seal != NULL && in->n_received < in->body_size) {
-        frame_seal_apply(in->seal, next_byte(in),
-                         MIN(size, in->body_size - in->n_received),
-                         next_byte(in));
+    int rc;
+
+    if (wire->tls != NULL) {
+        return psk_stream_handshake(wire->tls);
     }
-    in->n_received += size;
+    if (!wire->is_server) {
+        return express_wire_flush(wire);
+    }
+    rc = fill_start(wire, sizeof(struct express_name));
+    if (rc == 0) {
+        drop_start(&wire->in, sizeof(struct express_name));
+    }
+    return rc;
 }
 
-static int begin_frame(struct input *in, int fd)
+int express_wire_open(struct express_wire *wire)
 {
-    uint32_t size;
-    size_t n_here;
+    bool is_heartbeat = false;
+    int rc = wire->is_greeted ? 0 : greet(wire);
 
-    while (in->start_size < SIZE_SIZE) {
-        ssize_t n = receive_some(fd, in->start + in->start_size,
-                                 sizeof in->start - in->start_size);
-
-        if (n < 0) {
-            return (int)n;
-        }
-        in->start_size += (size_t)n;
+    wire->is_greeted = rc == 0;
+    if (rc == 0 && wire->is_server) {
+        express_wire_send_heartbeat(wire);
+        rc = wire->fault == EXPRESS_SOUND ? 0 : -ECONNRESET;
+    } else if (rc == 0) {
+        rc = begin_frame(wire, &is_heartbeat);
+        rc = rc == 0 && !is_heartbeat ? -ECONNRESET : rc;
     }
-    memcpy(&size, in->start, SIZE_SIZE);
-    size = le32toh(size);
-    if (size < sizeof(struct header) || size > BODY_SIZE_MAX) {
-        return -EBADMSG;
-    }
-    in->body_size = size;
-    if (in->seal != NULL) {
-        frame_seal_begin(in->seal, size);
-        size += FRAME_SEAL_TAG_SIZE;
-    }
-    in->frame = grpc_slice_malloc(size);
-    in->n_received = 0;
-    n_here = MIN(size, in->start_size - SIZE_SIZE);
-    memcpy(next_byte(in), in->start + SIZE_SIZE, n_here);
-    note_received(in, n_here);
-    in->start_size -= SIZE_SIZE + n_here;
-    memmove(in->start, in->start + SIZE_SIZE + n_here, in->start_size);
-    return 0;
+    return note_result(wire, rc);
 }
 
-static int end_frame(struct input *in, struct express_frame *ret_frame)
-{
-    uint8_t *body = GRPC_SLICE_START_PTR(in->frame);
-    struct header header;
-    grpc_slice message;
-    size_t text_size;
+/* -------------------------------------------------------------------- state */
 
-    assert(in->body_size >= sizeof header &&
-           in->n_received == GRPC_SLICE_LENGTH(in->frame));
-    if (in->seal != NULL &&
-        frame_seal_end(in->seal, body + in->body_size) != 0) {
-        return -EBADMSG;
-    }
-    memcpy(&header, body, sizeof header);
-    text_size = le16toh(header.text_size);
-    if (text_size > MIN(EXPRESS_TEXT_MAX, in->body_size - sizeof header)) {
-        return -EBADMSG;
-    }
-    memcpy(in->text, body + sizeof header, text_size);
-    in->text[text_size] = '\0';
-    message = grpc_slice_sub_no_ref(in->frame, sizeof header + text_size,
-                                    in->body_size);
-    *ret_frame =
-        (struct express_frame){ (grpc_status_code)le16toh(header.status),
-                                in->text,
-                                grpc_raw_byte_buffer_create(&message, 1) };
-    grpc_slice_unref(in->frame);
-    in->body_size = 0;
-    return 0;
+bool express_wire_take_heard(struct express_wire *wire)
+{
+    bool has_heard = wire->has_heard;
+
+    wire->has_heard = false;
+    return has_heard;
 }
 
-int express_wire_receive(struct express_wire *wire,
-                         struct express_frame *ret_frame)
+int64_t express_wire_progress_ms(const struct express_wire *wire)
 {
-    struct input *in = &wire->in;
-    int rc = in->body_size == 0 ? begin_frame(in, wire->fd) : 0;
-
-    while (rc == 0 && in->n_received < GRPC_SLICE_LENGTH(in->frame)) {
-        size_t n_left = GRPC_SLICE_LENGTH(in->frame) - in->n_received;
-        ssize_t n = receive_some(
-            wire->fd, next_byte(in),
-            in->seal != NULL ? MIN(n_left, 2 * (size_t)CHUNK_SIZE) : n_left);
-
-        if (n < 0) {
-            return note_result(wire, (int)n);
-        }
-        note_received(in, (size_t)n);
-    }
-    return note_result(wire, rc == 0 ? end_frame(in, ret_frame) : rc);
+    return wire->progress_ms;
 }
 
-bool express_wire_has_input(const struct express_wire *wire)
-{
-    return wire->in.start_size > 0;
-}
-
-/* --------------------------------------------------------------- life cycle */
-
+/* A client also gets heartbeats while it sends. */
 struct pollfd express_wire_pollfd(const struct express_wire *wire)
 {
-    return (struct pollfd){ wire->fd, is_sending(&wire->out) ? POLLOUT : POLLIN,
-                            0 };
+    short sending = wire->is_server ? POLLOUT : POLLOUT | POLLIN;
+
+    return (struct pollfd){
+        wire->fd, express_wire_is_sending(wire) ? sending : (short)POLLIN, 0
+    };
 }
 
-void express_wire_break(struct express_wire *wire)
+void express_wire_break(struct express_wire *wire, enum express_fault fault)
 {
-    wire->is_broken = true;
-    (void)shutdown(wire->fd, SHUT_RDWR);
+    enum express_fault sound = EXPRESS_SOUND;
+
+    assert(fault != EXPRESS_SOUND);
+    if (atomic_compare_exchange_strong(&wire->fault, &sound, fault)) {
+        (void)shutdown(wire->fd, SHUT_RDWR);
+    }
 }
 
-bool express_wire_is_broken(const struct express_wire *wire)
+enum express_fault express_wire_fault(const struct express_wire *wire)
 {
-    return wire->is_broken;
+    return wire->fault;
 }
 
 bool express_wire_has_ended(const struct express_wire *wire)
@@ -387,13 +420,7 @@ bool express_wire_has_ended(const struct express_wire *wire)
     return poll(&(struct pollfd){ wire->fd, POLLIN, 0 }, 1, 0) > 0;
 }
 
-bool express_wire_is_affordable(void)
-{
-    struct rlimit limit;
-
-    return getrlimit(RLIMIT_NOFILE, &limit) == 0 &&
-           n_wires < MIN(limit.rlim_cur / DESCRIPTOR_DIVISOR, WIRES_MAX);
-}
+/* --------------------------------------------------------------- life cycle */
 
 struct express_wire *express_wire_new(int fd,
                                       const struct express_ticket *ticket,
@@ -405,13 +432,20 @@ struct express_wire *express_wire_new(int fd,
         (void)close(fd);
         return NULL;
     }
-    n_wires++;
+    express_budget_take();
     wire->fd = fd;
-    if (ticket->has_keys) {
-        wire->out.seal = frame_seal_new(ticket->keys[is_server], true);
-        wire->in.seal = frame_seal_new(ticket->keys[!is_server], false);
+    wire->is_server = is_server;
+    wire->progress_ms = clock_mono_ms();
+    if (ticket->has_key) {
+        wire->tls = psk_stream_new(fd, (const uint8_t *)&ticket->name,
+                                   ticket->key, is_server);
+    } else if (!is_server) {
+        memcpy(wire->out.head, &ticket->name, sizeof ticket->name);
+        wire->out.n_left = sizeof ticket->name;
+        wire->out.pieces[0] =
+            (struct iovec){ wire->out.head, wire->out.n_left };
     }
-    if (ticket->has_keys && (wire->out.seal == NULL || wire->in.seal == NULL)) {
+    if (ticket->has_key && wire->tls == NULL) {
         express_wire_free(wire);
         return NULL;
     }
@@ -424,15 +458,12 @@ void express_wire_free(struct express_wire *wire)
     if (wire == NULL) {
         return;
     }
-    assert(n_wires > 0);
     release_message(&wire->out);
-    free(wire->out.backlog);
     if (wire->in.body_size > 0) {
-        grpc_slice_unref(wire->in.frame);
+        grpc_slice_unref(wire->in.body);
     }
-    frame_seal_free(wire->out.seal);
-    frame_seal_free(wire->in.seal);
+    psk_stream_free(wire->tls);
     (void)close(wire->fd);
     free(wire);
-    n_wires--;
+    express_budget_return();
 }

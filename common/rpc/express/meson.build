@@ -1,4 +1,5 @@
 common_sources += files(
+  'express_budget.c',
   'express_connection.c',
   'express_dial.c',
   'express_pool.c',

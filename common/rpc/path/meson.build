@@ -1,5 +1,6 @@
 common_sources += files(
   'pace_query.c',
+  'path_damage.c',
   'path_exam.c',
   'path_fault.c',
   'path_list.c',

@@ -10,6 +10,7 @@ const char *path_fault_name(enum path_fault fault)
         [PATH_LOSS] = "packet_loss",
         [PATH_LARGE_OUT] = "large_requests_lost",
         [PATH_LARGE_IN] = "large_replies_lost",
+        [PATH_DAMAGE] = "damaged_messages",
     };
 
     assert(fault < PATH_N_FAULTS);

@@ -8,6 +8,8 @@ enum path_fault {
     PATH_LOSS = 2,      /* some packets are lost, in either direction */
     PATH_LARGE_OUT = 3, /* full-sized packets to the node are lost */
     PATH_LARGE_IN = 4,  /* full-sized packets from the node are lost */
+    PATH_DAMAGE =
+        5, /* messages fail their integrity checks; changes no route */
     PATH_N_FAULTS
 };
 

@@ -14,6 +14,7 @@
 #include "common/metrics.h"
 #include "common/mix64.h"
 #include "common/rpc/path/pace_query.h"
+#include "common/rpc/path/path_damage.h"
 #include "common/rpc/path/path_exam.h"
 #include "common/rpc/path/path_list.h"
 #include "common/rpc/rpc_client_internal.h"
@@ -738,4 +739,5 @@ void path_watch_write_metrics(struct rpc_client *client, FILE *page)
         metric_sample(page, FAULT_METRIC, none, 2, 0);
     }
     unlock_watch(watch);
+    path_damage_write_metrics(client, page);
 }

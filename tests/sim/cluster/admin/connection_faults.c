@@ -108,16 +108,13 @@ static bool flip_header(struct rng *rng)
     return flip("flipped bit in a header", CONNECTION_FLIP_HEADER, rng);
 }
 
-/* No seed chooses the last two by itself. The product does not notice an
- * express connection that makes no progress while TCP acknowledges its packets,
- * so either can cut off a follower permanently. */
 const struct action connection_faults[] = {
     { "fault.connection_cut", 60, 60, cut },
     { "fault.connection_lost", 60, 40, cut_permanently },
     { "fault.connection_stall", 60, 100, stall },
     { "fault.grpc_hang", 60, 40, hang_grpc },
     { "fault.express_flip", 60, 60, flip_body },
-    { "fault.express_flip_header", 0, 60, flip_header },
-    { "fault.express_hang", 0, 40, hang_express },
+    { "fault.express_flip_header", 60, 60, flip_header },
+    { "fault.express_hang", 60, 40, hang_express },
     { 0 },
 };

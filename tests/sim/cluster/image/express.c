@@ -1,10 +1,13 @@
 /* Additions to the product's express connections, which otherwise run
  * unchanged on the simulated sockets. */
+#include "common/fd_io.h"
 #include "common/rpc/express/express_pool.h"
 #include "tests/sim/cluster/net/network.h"
+#include "tests/sim/cluster/net/pollable.h"
 #include "tests/sim/cluster/os/replace.h"
 
 REPLACE(express_pool_take);
+REPLACE(fd_lowest_free);
 REPLACE(express_wire_new);
 REPLACE(express_wire_send);
 __typeof__(express_pool_take) real_take __asm__("__real_express_pool_take");
@@ -27,7 +30,7 @@ struct express_wire *sim_express_pool_take(struct express_pool *pool,
     return real_take(pool, now_ms);
 }
 
-/* A ticket always contains random keys, but they are used only in a cluster
+/* A ticket always contains a random key, but it is used only in a cluster
  * with TLS, which the simulated gRPC lacks. */
 struct express_wire *sim_express_wire_new(int fd,
                                           const struct express_ticket *ticket,
@@ -35,7 +38,10 @@ struct express_wire *sim_express_wire_new(int fd,
 {
     struct express_ticket changed = *ticket;
 
-    changed.has_keys = network_encrypts_express();
+    changed.has_key = network_encrypts_express();
+    if (is_server) {
+        network_note_express(fd, 0, "", NULL);
+    }
     return real_new(fd, &changed, is_server);
 }
 
@@ -47,4 +53,10 @@ int sim_express_wire_send(struct express_wire *wire,
                          frame->text != NULL ? frame->text : "",
                          frame->message);
     return real_send(wire, frame);
+}
+
+/* All processes share one range of descriptors. Files do not count. */
+int sim_fd_lowest_free(void)
+{
+    return (int)pollables_count(process_self());
 }

@@ -70,7 +70,7 @@ void network_note_express(int fd,
         note_method(tcp, text);
     }
     if (tcp->method[0] == '\0') {
-        return; /* the server's first frame, which is no message */
+        return; /* the server has just accepted it */
     }
     bytes = message != NULL ? slice_join(message) : grpc_empty_slice();
     message_note(&(struct message){ tcp->end, connection->number, tcp->method,

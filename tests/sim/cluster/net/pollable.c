@@ -126,6 +126,16 @@ int socket_fstat(int fd, struct stat64 *ret_status)
     return 0;
 }
 
+unsigned pollables_count(const struct process *process)
+{
+    unsigned n = 0;
+
+    for (int i = 0; i < n_used; i++) {
+        n += table[i] != NULL && table[i]->process == process;
+    }
+    return n;
+}
+
 void pollables_end_process(const struct process *process)
 {
     for (int i = 0; i < n_used; i++) {

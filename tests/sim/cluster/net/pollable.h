@@ -43,4 +43,5 @@ void *pollable_get(int fd, const struct pollable_type *type);
 /* Its events may have changed. */
 void pollable_notify(const struct pollable *pollable);
 
+unsigned pollables_count(const struct process *process);
 void pollables_end_process(const struct process *process);

@@ -88,6 +88,11 @@ grpc_slice grpc_slice_from_copied_string(const char *source)
     return slice_copy(grpc_slice_from_static_string(source));
 }
 
+grpc_slice grpc_slice_from_copied_buffer(const char *source, size_t len)
+{
+    return slice_copy(grpc_slice_from_static_buffer(source, len));
+}
+
 int grpc_slice_str_cmp(grpc_slice a, const char *b)
 {
     int longer = (int)GRPC_SLICE_LENGTH(a) - (int)strlen(b);
@@ -126,6 +131,12 @@ grpc_byte_buffer *grpc_raw_byte_buffer_create(grpc_slice *slices,
         }
     }
     return bytes;
+}
+
+grpc_byte_buffer *grpc_byte_buffer_copy(grpc_byte_buffer *bb)
+{
+    return grpc_raw_byte_buffer_create(bb->data.raw.slice_buffer.slices,
+                                       bb->data.raw.slice_buffer.count);
 }
 
 size_t grpc_byte_buffer_length(grpc_byte_buffer *bb)

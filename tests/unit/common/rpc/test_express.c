@@ -4,11 +4,15 @@
 #include <poll.h>
 #include <stdio.h>
 #include <sys/eventfd.h>
+#include <sys/resource.h>
+#include <unistd.h>
 
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/fd_io.h"
 #include "common/rpc/express/express_server.h"
+#include "common/rpc/path/path_damage.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc/rpc_channel.h"
@@ -33,6 +37,9 @@ static _Atomic uint64_t calling_node;
 
 static _Atomic uint64_t refused_node;
 
+/* While this is set, the threads of express connections hang. */
+static atomic_bool is_express_blocked;
+
 /* rpc_guard.admit */
 static int admit(void *context,
                  const struct rpc_caller *caller,
@@ -42,6 +49,9 @@ static int admit(void *context,
     struct certificate certificate;
 
     (void)context;
+    while (is_express_blocked && express_hook_is_serving()) {
+        (void)poll(NULL, 0, 10);
+    }
     if (method->request_type != NULL) {
         was_express = express_hook_is_serving();
         calling_node = caller->role.id;
@@ -80,6 +90,7 @@ static void set_up(void)
     world_stop(&world);
     express_hook_is_on = true;
     express_hook_n_accepted = 0;
+    express_budget_enable(true);
     refused_node = 0;
     world.guard =
         (struct rpc_guard){ .identity = identity_make("ours", "node/1"),
@@ -279,17 +290,133 @@ START_TEST(a_call_has_the_grace_of_a_stopping_server)
 }
 END_TEST
 
-START_TEST(a_server_that_hangs_is_detected)
+static struct cut_links *use_proxy(void)
 {
     const int ports[3] = { 0, rpc_server_port(world.server) };
     struct cut_links *proxy = cut_links_new(2, ports);
-    struct rpc_call held = { 0 };
 
     choose_peer(cut_links_port(proxy, 2, 1));
+    return proxy;
+}
+
+START_TEST(a_server_that_hangs_is_detected)
+{
+    struct cut_links *proxy = use_proxy();
+    struct rpc_call held = { 0 };
+
     start_held(&held);
     cut_links_set(proxy, 1, true);
     ck_assert_int_eq(finish(&held), -EHOSTUNREACH);
     cut_links_free(proxy);
+}
+END_TEST
+
+/* Make a call that must succeed, and return whether it was sent again. */
+static bool is_repeated(void)
+{
+    struct rpc_call call = { 0 };
+
+    rpc_start_sync(queue, peer, &call, ORDER_ANSWER,
+                   clock_mono_ms() + PATIENCE_MS);
+    ck_assert_int_eq(finish(&call), 0);
+    return call.was_repeated;
+}
+
+START_TEST(a_call_outlasts_each_fault_of_its_connection)
+{
+    struct cut_links *proxy = use_proxy();
+
+    warm_up_as(2);
+    cut_links_strike(proxy, (enum cut_links_fault)(_i / 2), _i % 2 == 1);
+    ck_assert(is_repeated());
+    ck_assert(!was_express && rpc_peer_is_up(peer));
+    cut_links_free(proxy);
+}
+END_TEST
+
+START_TEST(a_call_outlasts_a_thread_that_hangs)
+{
+    warm_up_as(2);
+    is_express_blocked = true;
+    ck_assert(is_repeated());
+    is_express_blocked = false;
+}
+END_TEST
+
+/* Also if its caller does not wait meanwhile. */
+START_TEST(a_slow_call_is_not_repeated)
+{
+    struct rpc_call held = { 0 };
+
+    start_held(&held);
+    if (_i == 0) {
+        ck_assert_int_eq(
+            rpc_queue_wait(queue, clock_mono_ms() + 2L * EXPRESS_STALL_MS),
+            -ETIMEDOUT);
+    } else {
+        (void)poll(NULL, 0, 2 * EXPRESS_STALL_MS);
+        ck_assert_int_eq(rpc_queue_wait(queue, 0), -ETIMEDOUT);
+    }
+    world_release(&world);
+    ck_assert_int_eq(finish(&held), 0);
+    ck_assert(!held.was_repeated);
+}
+END_TEST
+
+START_TEST(repeated_damage_is_reported_for_its_peer)
+{
+    struct cut_links *proxy = use_proxy();
+    struct path_report report;
+
+    for (int i = 0; i < 2; i++) {
+        ck_assert_uint_eq(path_damage_list(client, &report, 1), 0);
+        (void)poll(NULL, 0, 20); /* or it would count as the same message */
+        warm_up_as(2);
+        cut_links_strike(proxy, CUT_LINKS_FLIP_BODY, i == 1);
+        ck_assert(is_repeated());
+    }
+    ck_assert_uint_eq(path_damage_list(client, &report, 1), 1);
+    ck_assert(report.node == 1 && report.fault == PATH_DAMAGE);
+    cut_links_free(proxy);
+}
+END_TEST
+
+static int issue_for(uint64_t node)
+{
+    const struct rpc_caller_record caller = { .is_authenticated = true,
+                                              .role = { ROLE_NODE, node, "" } };
+    struct express_ticket ticket;
+
+    return express_server_issue(rpc_server_express(world.server), &caller,
+                                &ticket);
+}
+
+START_TEST(no_caller_takes_all_connections)
+{
+    warm_up_as(2);
+    while (issue_for(7) == 0) {
+    }
+    ck_assert_int_eq(issue_for(8), 0);
+    express_budget_enable(false);
+    ck_assert_int_eq(issue_for(9), -ENOSYS);
+}
+END_TEST
+
+START_TEST(connections_yield_their_descriptors)
+{
+    int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
+    struct rlimit usual;
+    struct rlimit tight;
+
+    warm_up_as(2);
+    ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &usual), 0);
+    tight = (struct rlimit){ (rlim_t)fd_lowest_free() + 1, usual.rlim_max };
+    ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &tight), 0);
+    while (was_express) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
+    }
+    ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &usual), 0);
 }
 END_TEST
 
@@ -301,7 +428,7 @@ static struct express_wire *lend_wire(struct express_pool *pool)
     }
     pool->n_lent++;
     return express_wire_new(eventfd(0, EFD_CLOEXEC),
-                            &(struct express_ticket){ 0 }, false);
+                            &(struct express_ticket){ 0 }, true);
 }
 
 START_TEST(heartbeats_alone_keep_no_connection_open)
@@ -312,13 +439,31 @@ START_TEST(heartbeats_alone_keep_no_connection_open)
     int64_t ms = 0;
 
     while (wire != NULL && ms < 30000) {
-        express_pool_put(&pool, wire, ms);
+        express_pool_put(&pool, wire, EXPRESS_SOUND, ms);
         ms += is_busy ? 10 : 1000;
         wire = express_pool_take(&pool, ms);
     }
     ck_assert_int_ge(ms, 10000);
     ck_assert((wire != NULL) == is_busy);
     express_wire_free(wire);
+}
+END_TEST
+
+START_TEST(the_pause_after_failures_grows_until_they_cease)
+{
+    static const int64_t pauses_s[] = { 5, 10, 20, 40, 80, 160, 320, 320, 5 };
+    struct express_pool pool = { .target = "a test" };
+    int64_t ms = 0;
+
+    for (size_t i = 0; i < N(pauses_s); i++) {
+        ms += i + 1 < N(pauses_s) ? 1000 : 100000;
+        for (int j = 0; j < 2; j++) {
+            pool.n_lent++;
+            express_pool_put(&pool, NULL, EXPRESS_STALLED, ms);
+        }
+        ms += pauses_s[i] * 1000;
+        ck_assert_int_eq(pool.pause_end_ms, ms);
+    }
 }
 END_TEST
 
@@ -329,7 +474,8 @@ static void never_start(struct rpc_exchange *exchange)
 
 START_TEST(an_express_reply_does_not_vouch_for_the_grpc_connection)
 {
-    const struct rpc_route route = { .args = &rpc_args_control };
+    const struct rpc_route route = { .args = _i == 0 ? &rpc_args_control
+                                                     : &rpc_args_data };
     struct rpc_channel *channel = rpc_channel_new(&route, false);
     struct rpc_exchange waiting = { .deadline_ms = INT64_MAX,
                                     .start = never_start };
@@ -337,7 +483,7 @@ START_TEST(an_express_reply_does_not_vouch_for_the_grpc_connection)
                                   .wire = lend_wire(&channel->express) };
     int64_t probe_ms = rpc_channel_add(channel, &waiting, 0);
 
-    (void)rpc_channel_add(channel, &quick, 0);
+    (void)rpc_channel_add(channel, &quick, clock_mono_ms());
     rpc_channel_remove(&quick, GRPC_STATUS_OK);
     ck_assert_int_eq(channel->probe_ms, probe_ms);
     rpc_channel_remove(&waiting, GRPC_STATUS_OK);
@@ -362,12 +508,21 @@ int main(void)
     tcase_add_test(tc, a_server_without_express_connections_is_served);
     tcase_add_loop_test(tc, a_call_has_the_grace_of_a_stopping_server, 0, 2);
     tcase_add_test(tc, a_server_that_hangs_is_detected);
+    tcase_add_loop_test(tc, a_call_outlasts_each_fault_of_its_connection,
+                        2 * CUT_LINKS_STALL, 2 * CUT_LINKS_N_FAULTS);
+    tcase_add_test(tc, a_call_outlasts_a_thread_that_hangs);
+    tcase_add_loop_test(tc, a_slow_call_is_not_repeated, 0, 2);
+    tcase_add_test(tc, repeated_damage_is_reported_for_its_peer);
+    tcase_add_test(tc, no_caller_takes_all_connections);
+    tcase_add_test(tc, connections_yield_their_descriptors);
     tcase_add_test(tc, a_caller_without_a_certificate_gets_no_ticket);
     suite_add_tcase(suite, tc);
     tc = tcase_create("channel");
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, heartbeats_alone_keep_no_connection_open, 0, 2);
-    tcase_add_test(tc, an_express_reply_does_not_vouch_for_the_grpc_connection);
+    tcase_add_loop_test(
+        tc, an_express_reply_does_not_vouch_for_the_grpc_connection, 0, 2);
+    tcase_add_test(tc, the_pause_after_failures_grows_until_they_cease);
     suite_add_tcase(suite, tc);
     return run_suite(suite);
 }

@@ -1,6 +1,7 @@
 /* The frames of express connections, over a pair of sockets. */
 #include <errno.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <check.h>
@@ -17,23 +18,42 @@ static struct express_wire *sender;
 static struct express_wire *receiver;
 static char bytes[300000];
 
+static int open_wires(void)
+{
+    int server_rc = -EAGAIN;
+    int client_rc = -EAGAIN;
+
+    for (int i = 0; i < STEPS_MAX && client_rc == -EAGAIN; i++) {
+        client_rc = express_wire_open(receiver);
+        server_rc =
+            server_rc == -EAGAIN ? express_wire_open(sender) : server_rc;
+    }
+    ck_assert_int_eq(server_rc, client_rc);
+    return client_rc;
+}
+
 /* A key of 0 stands for plain text. */
-static void connect_wires(uint8_t sender_key, uint8_t receiver_key)
+static void make_wires(uint8_t sender_key, uint8_t receiver_key)
 {
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
     ck_assert_int_eq(
         setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &(int){ 5000 }, sizeof(int)),
         0);
-    sender =
-        express_wire_new(fds[0],
-                         &(struct express_ticket){ .has_keys = sender_key,
-                                                   .keys[1] = { sender_key } },
-                         true);
-    receiver = express_wire_new(
-        fds[1],
-        &(struct express_ticket){ .has_keys = receiver_key,
-                                  .keys[1] = { receiver_key } },
-        false);
+    sender = express_wire_new(fds[0],
+                              &(struct express_ticket){ .has_key = sender_key,
+                                                        .key = { sender_key } },
+                              true);
+    receiver =
+        express_wire_new(fds[1],
+                         &(struct express_ticket){ .has_key = receiver_key,
+                                                   .key = { receiver_key } },
+                         false);
+}
+
+static void connect_wires(uint8_t key)
+{
+    make_wires(key, key);
+    ck_assert_int_eq(open_wires(), 0);
     for (size_t i = 0; i < sizeof bytes; i++) {
         bytes[i] = (char)(i * 7 + i / 251);
     }
@@ -89,19 +109,19 @@ static int pass_frame(size_t size)
 
 START_TEST(frames_of_any_size_pass_a_small_socket)
 {
-    static const size_t bases[] = { 0, 4570, (68 << 10) - 30,
+    static const size_t bases[] = { 0, 4570, (16 << 10) - 30, (68 << 10) - 30,
                                     sizeof bytes - 40 };
 
-    connect_wires((uint8_t)_i, (uint8_t)_i);
-    for (size_t i = 0; i < 160; i++) {
-        ck_assert_int_eq(pass_frame(bases[i % 4] + i / 4), 0);
+    connect_wires((uint8_t)_i);
+    for (size_t i = 0; i < 200; i++) {
+        ck_assert_int_eq(pass_frame(bases[i % 5] + i / 5), 0);
     }
 }
 END_TEST
 
 START_TEST(a_frame_that_was_read_ahead_is_reported)
 {
-    connect_wires((uint8_t)_i, (uint8_t)_i);
+    connect_wires((uint8_t)_i);
     ck_assert_int_eq(pass_frame(0), 0);
     ck_assert_int_eq(start_frame(30), 0);
     ck_assert_int_eq(start_frame(40), 0);
@@ -114,8 +134,69 @@ END_TEST
 
 START_TEST(another_key_is_refused)
 {
-    connect_wires(2, 1);
-    ck_assert_int_eq(pass_frame(100), -ECONNRESET);
+    make_wires(2, 1);
+    ck_assert_int_eq(open_wires(), -ECONNRESET);
+}
+END_TEST
+
+/* RFC 8446, sections 4.1.2 and 4.2.1. The name must be within the first packet.
+ */
+START_TEST(a_connection_begins_with_a_hello_of_tls_13)
+{
+    static const char only_13[] = "\x00\x2b\x00\x03\x02\x03\x04";
+    uint8_t seen[2000];
+    ssize_t n;
+
+    make_wires(1, 1);
+    ck_assert_int_eq(express_wire_open(receiver), -EAGAIN);
+    n = recv(fds[0], seen, sizeof seen, MSG_PEEK);
+    ck_assert(n > 5 && n < 1000);
+    ck_assert(seen[0] == 0x16 && seen[5] == 1 &&
+              n == 5 + (seen[3] << 8 | seen[4]));
+    ck_assert_ptr_nonnull(memmem(seen, (size_t)n, only_13, sizeof only_13 - 1));
+}
+END_TEST
+
+START_TEST(a_heartbeat_is_heard_but_is_no_frame)
+{
+    connect_wires((uint8_t)_i);
+    (void)express_wire_take_heard(receiver);
+    ck_assert_int_eq(finish_frame(0), -EAGAIN);
+    ck_assert(!express_wire_take_heard(receiver));
+    express_wire_send_heartbeat(sender);
+    express_wire_send_heartbeat(sender);
+    ck_assert_int_eq(finish_frame(0), -EAGAIN);
+    ck_assert(express_wire_take_heard(receiver));
+    ck_assert_int_eq(pass_frame(10), 0);
+}
+END_TEST
+
+/* Pass a heartbeat, and return its bytes in the socket. */
+static int measure_heartbeat(void)
+{
+    struct express_frame frame;
+    int size = 0;
+
+    express_wire_send_heartbeat(sender);
+    return ioctl(fds[1], FIONREAD, &size) == 0 &&
+                   express_wire_receive(receiver, &frame) == -EAGAIN
+               ? size
+               : -1;
+}
+
+/* A key update is a record of its own, which precedes a frame. */
+START_TEST(the_key_is_updated)
+{
+    unsigned n = 1;
+    int usual;
+
+    connect_wires(1);
+    usual = measure_heartbeat();
+    while (n <= PSK_STREAM_KEY_RECORDS && measure_heartbeat() == usual) {
+        n++;
+    }
+    ck_assert_uint_eq(n, PSK_STREAM_KEY_RECORDS - 1);
+    ck_assert_int_eq(pass_frame(sizeof bytes), 0);
 }
 END_TEST
 
@@ -124,7 +205,7 @@ START_TEST(a_frame_is_encrypted_and_cannot_be_changed_or_repeated)
     char seen[200];
     ssize_t n;
 
-    connect_wires(1, 1);
+    connect_wires(1);
     ck_assert_int_eq(pass_frame(0), 0);
     ck_assert_int_eq(start_frame(50), 0);
     n = recv(fds[1], seen, sizeof seen, _i == 0 ? 0 : MSG_PEEK);
@@ -137,6 +218,9 @@ START_TEST(a_frame_is_encrypted_and_cannot_be_changed_or_repeated)
     }
     ck_assert_int_eq(send(fds[0], seen, (size_t)n, 0), n);
     ck_assert_int_eq(finish_frame(50), -ECONNRESET);
+    ck_assert_int_eq(express_wire_fault(receiver), EXPRESS_DAMAGED);
+    ck_assert_int_eq(start_frame(50), -ECONNRESET);
+    ck_assert_int_eq(express_wire_fault(sender), EXPRESS_DAMAGED);
 }
 END_TEST
 
@@ -144,7 +228,7 @@ START_TEST(a_size_past_its_limit_breaks_the_wire)
 {
     uint8_t header[8] = { 4 };
 
-    connect_wires(0, 0);
+    connect_wires(0);
     header[_i == 0 ? 3 : 5] = 2;
     ck_assert_int_eq(send(fds[0], header, sizeof header, 0), sizeof header);
     ck_assert_int_eq(finish_frame(0), -ECONNRESET);
@@ -163,6 +247,9 @@ int main(void)
     tcase_add_loop_test(tc, frames_of_any_size_pass_a_small_socket, 0, 2);
     tcase_add_loop_test(tc, a_frame_that_was_read_ahead_is_reported, 0, 2);
     tcase_add_test(tc, another_key_is_refused);
+    tcase_add_test(tc, a_connection_begins_with_a_hello_of_tls_13);
+    tcase_add_loop_test(tc, a_heartbeat_is_heard_but_is_no_frame, 0, 2);
+    tcase_add_test(tc, the_key_is_updated);
     tcase_add_loop_test(
         tc, a_frame_is_encrypted_and_cannot_be_changed_or_repeated, 0, 2);
     tcase_add_loop_test(tc, a_size_past_its_limit_breaks_the_wire, 0, 2);

@@ -679,6 +679,22 @@ START_TEST(a_stream_outlasts_its_express_connection)
 }
 END_TEST
 
+START_TEST(a_stream_leaves_a_connection_without_progress)
+{
+    uint64_t number = open_busy_stream(true);
+    uint64_t n_opened = status().n_opened;
+    int64_t end_ms = clock_mono_ms() + SOON_MS;
+
+    hold(true);
+    while (status().n_opened == n_opened) {
+        (void)send_numbered(++number, 100);
+        breathe(end_ms);
+    }
+    hold(false);
+    await_up(true);
+}
+END_TEST
+
 START_TEST(a_stream_ends_with_the_rights_of_its_caller)
 {
     uint64_t number = open_busy_stream(_i == 1);
@@ -749,6 +765,7 @@ int main(void)
     tcase_add_loop_test(tc, a_stream_moves_to_a_new_certificate, 0, 2);
     tcase_add_test(tc, a_busy_stream_moves_and_loses_no_frame);
     tcase_add_test(tc, a_stream_outlasts_its_express_connection);
+    tcase_add_test(tc, a_stream_leaves_a_connection_without_progress);
     tcase_add_test(tc, addresses_are_not_percent_encoded);
     suite_add_tcase(suite, tc);
     /* gRPC's backup poller would hide a client that does not poll. */

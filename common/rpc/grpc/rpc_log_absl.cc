@@ -6,7 +6,7 @@
 #include <string>
 
 extern "C" {
-#include "common/rpc/rpc_log.h"
+#include "common/rpc/grpc/rpc_log.h"
 }
 
 static void (*log_sink)(const char *file, int line, const char *message);

@@ -1,7 +1,7 @@
 /* A channel that has failed once keeps that state during its further attempts,
  * so the state shows no safe moment to destroy it. But gRPC passes the socket
  * of each attempt to the channel's *socket mutator*, which can refuse it. */
-#include "common/rpc/rpc_dialer.h"
+#include "common/rpc/grpc/rpc_dialer.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -7,12 +7,13 @@
  * no way to wait for it. This file therefore wraps the function that does it,
  * Server::CallData::PublishNewRpc(), in a lock. Its mangled name contains
  * Abseil's ABI namespace, which is that of Debian 12 or 13 here. Other builds
- * of gRPC never call the wrapper. */
-#include "common/rpc/rpc_shutdown.h"
+ * of gRPC never call the wrapper, and a static gRPC overrides it. */
+#include "common/rpc/grpc/rpc_shutdown.h"
 
 #include <assert.h>
 #include <dlfcn.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <string.h>
 
@@ -22,11 +23,15 @@
 /* An absl::Status is passed as one word. */
 typedef void publish_function(void *call, void *status);
 
+__attribute__((weak))
 publish_function rpc_shutdown_publish_12 __asm__(PUBLISH_NAME("debian3"));
+__attribute__((weak))
 publish_function rpc_shutdown_publish_13 __asm__(PUBLISH_NAME("debian7"));
 
 /* New calls hold it for reading, and a shutdown for writing. */
 static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
+
+static atomic_bool was_called;
 
 /* Returns gRPC's own function, or NULL if it has none of these names. */
 static void *find_original(void)
@@ -52,6 +57,7 @@ static void publish(void *call, void *status)
     publish_function *original;
 
     assert(symbol != NULL);
+    atomic_store_explicit(&was_called, true, memory_order_relaxed);
     memcpy(&original, &symbol, sizeof original);
     original(call, status);
     if (is_locked) {
@@ -80,4 +86,9 @@ void rpc_shutdown_begin(grpc_server *server,
     if (is_locked) {
         (void)pthread_rwlock_unlock(&lock);
     }
+}
+
+bool rpc_shutdown_is_guarded(void)
+{
+    return was_called;
 }

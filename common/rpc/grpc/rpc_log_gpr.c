@@ -1,6 +1,6 @@
 #include <grpc/support/log.h>
 
-#include "common/rpc/rpc_log.h"
+#include "common/rpc/grpc/rpc_log.h"
 
 static void (*log_sink)(const char *file, int line, const char *message);
 

@@ -1,0 +1,469 @@
+/* OpenSSL makes one system call for each record of 16 KiB, which costs a third
+ * more than the encryption. It therefore gets a BIO that collects the records
+ * of one write in a *batch* on the stack, and it reads ahead by as much.
+ *
+ * That BIO never refuses bytes, so SSL_write() never has to be repeated. Bytes
+ * that OpenSSL writes at other times, such as those of the handshake or of an
+ * alert, go to the backlog. */
+#include "common/tls/psk_stream.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/socket.h>
+
+#include "common/tls/identity.h"
+
+#define RECORD_SIZE ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
+
+/* So much is encrypted or decrypted at a time, while it is in the processor's
+ * cache. A small message with 64 KiB of data fits. */
+#define BATCH_SIZE (68u << 10)
+
+/* A record has a header, a type and a tag. This allows for a key update too. */
+#define BATCH_OVERHEAD 512u
+
+/* The fastest of the ciphers that every implementation has. */
+#define PREFERRED_CIPHER TLS1_3_RFC_AES_128_GCM_SHA256
+
+struct batch {
+    uint8_t *data; /* borrowed; NULL: no write is in progress */
+    size_t size;
+    size_t size_max;
+};
+
+struct psk_stream {
+    int fd;   /* borrowed */
+    SSL *ssl; /* owned */
+    struct batch batch;
+    uint8_t *backlog; /* owned: encrypted, but not sent; may be NULL */
+    size_t backlog_size;
+    unsigned n_records; /* written with the current key */
+    uint8_t identity[PSK_STREAM_IDENTITY_SIZE];
+    uint8_t key[PSK_STREAM_KEY_SIZE]; /* erased after the handshake */
+};
+
+/* Set once, and never freed. `context` is NULL after a failure. */
+static struct {
+    SSL_CTX *context;
+    BIO_METHOD *method;
+    const SSL_CIPHER *cipher; /* the only one that a client offers */
+} shared;
+
+/* --------------------------------------------------------------- the socket */
+
+static int add_backlog(struct psk_stream *stream, const void *data, size_t size)
+{
+    uint8_t *grown = realloc(stream->backlog, stream->backlog_size + size);
+
+    if (grown == NULL) {
+        return -ECONNRESET;
+    }
+    memcpy(grown + stream->backlog_size, data, size);
+    stream->backlog = grown;
+    stream->backlog_size += size;
+    return 0;
+}
+
+/* Returns the number of bytes that the socket has taken, which may be 0. */
+static ssize_t send_some(int fd, const void *data, size_t size, int flags)
+{
+    ssize_t n = send(fd, data, size, MSG_DONTWAIT | MSG_NOSIGNAL | flags);
+
+    return n >= 0 ? n : errno == EAGAIN ? 0 : -ECONNRESET;
+}
+
+int psk_stream_flush(struct psk_stream *stream)
+{
+    ssize_t n;
+
+    if (stream->backlog == NULL) {
+        return 0;
+    }
+    n = send_some(stream->fd, stream->backlog, stream->backlog_size, 0);
+    if (n < 0) {
+        return (int)n;
+    }
+    stream->backlog_size -= (size_t)n;
+    if (stream->backlog_size > 0) {
+        memmove(stream->backlog, stream->backlog + n, stream->backlog_size);
+        return -EAGAIN;
+    }
+    free(stream->backlog);
+    stream->backlog = NULL;
+    return 0;
+}
+
+bool psk_stream_has_backlog(const struct psk_stream *stream)
+{
+    return stream->backlog != NULL;
+}
+
+/* Records stay in order if a batch overflows, because the backlog is sent
+ * after it. */
+static int write_bio(BIO *bio, const char *data, int size)
+{
+    struct psk_stream *stream = BIO_get_data(bio);
+    struct batch *batch = &stream->batch;
+
+    if (batch->data == NULL || stream->backlog != NULL ||
+        (size_t)size > batch->size_max - batch->size) {
+        return add_backlog(stream, data, (size_t)size) == 0 ? size : -1;
+    }
+    memcpy(batch->data + batch->size, data, (size_t)size);
+    batch->size += (size_t)size;
+    return size;
+}
+
+static int read_bio(BIO *bio, char *ret_data, int size)
+{
+    const struct psk_stream *stream = BIO_get_data(bio);
+    ssize_t n = recv(stream->fd, ret_data, (size_t)size, MSG_DONTWAIT);
+
+    BIO_clear_retry_flags(bio);
+    if (n < 0 && errno == EAGAIN) {
+        BIO_set_retry_read(bio);
+    }
+    return n > 0 ? (int)n : -1;
+}
+
+static long control_bio(BIO *bio, int command, long number, void *pointer)
+{
+    (void)bio, (void)number, (void)pointer;
+    return command == BIO_CTRL_FLUSH;
+}
+
+/* Return the error of a call of OpenSSL that has failed. A pending alert tells
+ * the other end about the damage. */
+static int take_error(struct psk_stream *stream, int result)
+{
+    int error = SSL_get_error(stream->ssl, result);
+    bool is_damaged =
+        error == SSL_ERROR_SSL && ERR_GET_REASON(ERR_peek_error()) !=
+                                      ERR_GET_REASON(ERR_R_MALLOC_FAILURE);
+
+    if (error == SSL_ERROR_WANT_READ) {
+        return -EAGAIN;
+    }
+    ERR_clear_error();
+    (void)!psk_stream_flush(stream);
+    return is_damaged ? -EBADMSG : -ECONNRESET;
+}
+
+/* ------------------------------------------------------ writing and reading */
+
+/* A place in the parts of a write. */
+struct cursor {
+    const struct iovec *part;
+    size_t offset;
+};
+
+/* Return the next `size` bytes, from `space` if they are in several parts. */
+static const uint8_t *gather(struct cursor *cursor, size_t size, uint8_t *space)
+{
+    size_t at = 0;
+
+    for (;;) {
+        size_t n = MIN(size - at, cursor->part->iov_len - cursor->offset);
+
+        if (n > 0) {
+            const uint8_t *data =
+                (const uint8_t *)cursor->part->iov_base + cursor->offset;
+
+            cursor->offset += n;
+            if (n == size) {
+                return data;
+            }
+            memcpy(space + at, data, n);
+            at += n;
+        }
+        if (at == size) {
+            return space;
+        }
+        *cursor = (struct cursor){ cursor->part + 1, 0 };
+    }
+}
+
+static int encrypt(struct psk_stream *stream,
+                   const struct iovec *parts,
+                   size_t size)
+{
+    uint8_t space[RECORD_SIZE];
+    struct cursor cursor = { parts, 0 };
+
+    ERR_clear_error();
+    if (stream->n_records >= PSK_STREAM_KEY_RECORDS &&
+        SSL_key_update(stream->ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1) {
+        stream->n_records = 0;
+    }
+    while (size > 0) {
+        size_t n = MIN(size, RECORD_SIZE);
+
+        if (SSL_write(stream->ssl, gather(&cursor, n, space + RECORD_SIZE - n),
+                      (int)n) != (int)n) {
+            ERR_clear_error();
+            return -ECONNRESET;
+        }
+        stream->n_records++;
+        size -= n;
+    }
+    return 0;
+}
+
+static int send_batch(struct psk_stream *stream,
+                      struct batch batch,
+                      bool has_more)
+{
+    uint8_t *overflow = stream->backlog;
+    size_t overflow_size = stream->backlog_size;
+    ssize_t n =
+        send_some(stream->fd, batch.data, batch.size, has_more ? MSG_MORE : 0);
+    int rc;
+
+    if (n < 0 || (size_t)n == batch.size) {
+        return (int)MIN(n, 0);
+    }
+    stream->backlog = NULL;
+    stream->backlog_size = 0;
+    rc = add_backlog(stream, batch.data + n, batch.size - (size_t)n);
+    if (rc == 0 && overflow != NULL) {
+        rc = add_backlog(stream, overflow, overflow_size);
+    }
+    free(overflow);
+    return rc;
+}
+
+ssize_t psk_stream_write(struct psk_stream *stream,
+                         const struct iovec *parts,
+                         size_t n_parts)
+{
+    uint8_t space[BATCH_SIZE + BATCH_OVERHEAD];
+    struct batch batch;
+    size_t total = 0;
+    size_t size;
+    int rc;
+
+    for (size_t i = 0; i < n_parts; i++) {
+        total += parts[i].iov_len;
+    }
+    assert(total > 0 && stream->backlog == NULL);
+    size = total <= BATCH_SIZE ? total : BATCH_SIZE - BATCH_SIZE % RECORD_SIZE;
+    /* A small batch lies where the stack is in use. */
+    stream->batch =
+        (struct batch){ space + BATCH_SIZE - size, 0, size + BATCH_OVERHEAD };
+    rc = encrypt(stream, parts, size);
+    batch = stream->batch;
+    stream->batch.data = NULL;
+    if (rc == 0) {
+        rc = send_batch(stream, batch, size < total);
+    }
+    return rc == 0 ? (ssize_t)size : rc;
+}
+
+ssize_t psk_stream_read(struct psk_stream *stream, void *ret_data, size_t size)
+{
+    int n;
+
+    assert(size > 0);
+    ERR_clear_error();
+    n = SSL_read(stream->ssl, ret_data, (int)MIN(size, RECORD_SIZE));
+    return n > 0 ? n : take_error(stream, n);
+}
+
+bool psk_stream_has_input(const struct psk_stream *stream)
+{
+    return SSL_has_pending(stream->ssl) == 1;
+}
+
+/* ------------------------------------------------------------ the handshake */
+
+/* Returns NULL when out of memory. */
+static SSL_SESSION *make_session(const struct psk_stream *stream,
+                                 const SSL_CIPHER *cipher)
+{
+    SSL_SESSION *session = SSL_SESSION_new();
+
+    if (session != NULL &&
+        (SSL_SESSION_set1_master_key(session, stream->key,
+                                     sizeof stream->key) != 1 ||
+         SSL_SESSION_set_cipher(session, cipher) != 1 ||
+         SSL_SESSION_set_protocol_version(session, TLS1_3_VERSION) != 1)) {
+        SSL_SESSION_free(session);
+        return NULL;
+    }
+    return session;
+}
+
+/* SSL_psk_use_session_cb_func, for a client */
+static int offer_key(SSL *ssl,
+                     const EVP_MD *digest,
+                     const unsigned char **ret_identity,
+                     size_t *ret_size,
+                     SSL_SESSION **ret_session)
+{
+    const struct psk_stream *stream = SSL_get_app_data(ssl);
+
+    (void)digest;
+    *ret_identity = stream->identity;
+    *ret_size = sizeof stream->identity;
+    *ret_session = make_session(stream, shared.cipher);
+    return *ret_session != NULL;
+}
+
+/* SSL_psk_find_session_cb_func, for a server, which has chosen its cipher */
+static int find_key(SSL *ssl,
+                    const unsigned char *identity,
+                    size_t size,
+                    SSL_SESSION **ret_session)
+{
+    const struct psk_stream *stream = SSL_get_app_data(ssl);
+    const SSL_CIPHER *cipher = SSL_get_pending_cipher(ssl);
+
+    *ret_session = NULL;
+    if (cipher != NULL && size == sizeof stream->identity &&
+        memcmp(identity, stream->identity, size) == 0) {
+        *ret_session = make_session(stream, cipher);
+    }
+    return *ret_session != NULL;
+}
+
+/* A client trusts no certificate, so a server cannot do without the key. */
+int psk_stream_handshake(struct psk_stream *stream)
+{
+    int result;
+    int rc;
+
+    ERR_clear_error();
+    result = SSL_do_handshake(stream->ssl);
+    rc = result == 1 ? 0 : take_error(stream, result);
+    if ((rc != 0 && rc != -EAGAIN) ||
+        (rc == 0 && SSL_session_reused(stream->ssl) != 1)) {
+        return -ECONNRESET;
+    }
+    if (rc == 0) {
+        explicit_bzero(stream->key, sizeof stream->key);
+    }
+    result = psk_stream_flush(stream);
+    return result != 0 ? result : rc;
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+/* Choose among the ciphers that the machine's openssl.cnf allows. */
+static const SSL_CIPHER *choose_cipher(const SSL_CTX *context)
+{
+    const STACK_OF(SSL_CIPHER) *ciphers = SSL_CTX_get_ciphers(context);
+    const SSL_CIPHER *chosen = NULL;
+
+    for (int i = 0; i < sk_SSL_CIPHER_num(ciphers); i++) {
+        const SSL_CIPHER *cipher = sk_SSL_CIPHER_value(ciphers, i);
+
+        if (SSL_CIPHER_get_kx_nid(cipher) == NID_kx_any &&
+            (chosen == NULL ||
+             strcmp(SSL_CIPHER_get_name(cipher), PREFERRED_CIPHER) == 0)) {
+            chosen = cipher;
+        }
+    }
+    return chosen;
+}
+
+/* The key exchange only adds to the secrecy of the key, which the caller has
+ * got by other means. So the cheapest group will do: P-384 would make a
+ * handshake six times as expensive. */
+static bool configure(SSL_CTX *context)
+{
+    (void)SSL_CTX_set1_groups_list(context, "X25519:P-256");
+    (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+    (void)SSL_CTX_set_read_ahead(context, 1);
+    SSL_CTX_set_default_read_buffer_len(context, BATCH_SIZE + BATCH_OVERHEAD);
+    SSL_CTX_set_psk_use_session_callback(context, offer_key);
+    SSL_CTX_set_psk_find_session_callback(context, find_key);
+    shared.cipher = choose_cipher(context);
+    return shared.cipher != NULL && SSL_CTX_set_num_tickets(context, 0) == 1 &&
+           SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1;
+}
+
+static void set_up_once(void)
+{
+    shared.context = SSL_CTX_new(TLS_method());
+    shared.method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "psk_stream");
+    if (shared.context == NULL || shared.method == NULL ||
+        !configure(shared.context) ||
+        BIO_meth_set_write(shared.method, write_bio) != 1 ||
+        BIO_meth_set_read(shared.method, read_bio) != 1 ||
+        BIO_meth_set_ctrl(shared.method, control_bio) != 1) {
+        SSL_CTX_free(shared.context);
+        shared.context = NULL;
+    }
+    ERR_clear_error();
+}
+
+/* The server's name is that of all other connections, for firewalls. */
+static bool become_client(SSL *ssl)
+{
+    static char host[] = IDENTITY_HOST;
+
+    SSL_set_connect_state(ssl);
+    SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
+    return SSL_set_tlsext_host_name(ssl, host) == 1 &&
+           SSL_set_ciphersuites(ssl, SSL_CIPHER_get_name(shared.cipher)) == 1;
+}
+
+static bool set_up_ssl(struct psk_stream *stream, bool is_server)
+{
+    BIO *bio;
+
+    stream->ssl = SSL_new(shared.context);
+    bio = stream->ssl != NULL ? BIO_new(shared.method) : NULL;
+    if (bio == NULL) {
+        return false;
+    }
+    BIO_set_data(bio, stream);
+    BIO_set_init(bio, 1);
+    SSL_set_bio(stream->ssl, bio, bio);
+    if (is_server) {
+        SSL_set_accept_state(stream->ssl);
+    }
+    return SSL_set_app_data(stream->ssl, stream) == 1 &&
+           (is_server || become_client(stream->ssl));
+}
+
+struct psk_stream *psk_stream_new(
+    int fd,
+    const uint8_t identity[PSK_STREAM_IDENTITY_SIZE],
+    const uint8_t key[PSK_STREAM_KEY_SIZE],
+    bool is_server)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    struct psk_stream *stream;
+
+    (void)pthread_once(&once, set_up_once);
+    stream = shared.context != NULL ? calloc(1, sizeof *stream) : NULL;
+    if (stream == NULL) {
+        return NULL;
+    }
+    stream->fd = fd;
+    memcpy(stream->identity, identity, sizeof stream->identity);
+    memcpy(stream->key, key, sizeof stream->key);
+    if (!set_up_ssl(stream, is_server)) {
+        ERR_clear_error();
+        psk_stream_free(stream);
+        return NULL;
+    }
+    return stream;
+}
+
+void psk_stream_free(struct psk_stream *stream)
+{
+    if (stream != NULL) {
+        SSL_free(stream->ssl);
+        free(stream->backlog);
+        explicit_bzero(stream->key, sizeof stream->key);
+        free(stream);
+    }
+}
