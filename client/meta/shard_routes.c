@@ -9,6 +9,7 @@
 #include "cluster/calls/leader_search.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
+#include "common/rpc/rpc_distance.h"
 #include "common/thread/lock_guard.h"
 
 #include "client/ledger/handover_marks.h"
@@ -435,5 +436,6 @@ bool shard_routes_is_stuck(struct shard_routes *routes,
            (route->reason == REASON_REPLY &&
             route->replicas[route->leader]->id != target->node) ||
            (node->reply_stamp < target->request_stamp &&
-            clock_mono_ms() - target->picked_ms >= attempt_timeout_ms);
+            clock_mono_ms() - target->picked_ms >=
+                attempt_timeout_ms + rpc_peer_allowance_ms(target->peer));
 }

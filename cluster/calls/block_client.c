@@ -15,6 +15,7 @@
 #include "common/log.h"
 #include "common/memory/slices.h"
 #include "common/rpc/path/path_watch.h"
+#include "common/rpc/rpc_distance.h"
 #include "common/rpc/rpc_prepare.h"
 #include "common/thread/job_local.h"
 #include "common/thread/lock_guard.h"
@@ -144,7 +145,7 @@ static void note_silence(struct block_node *node, int64_t begin_ms)
         __atomic_load_n(&node->silent_since_ms, __ATOMIC_RELAXED);
     int64_t down_ms;
 
-    if (now_ms - begin_ms < SILENCE_MS) {
+    if (now_ms - begin_ms < SILENCE_MS + rpc_peer_allowance_ms(node->peer)) {
         return;
     }
     if (since_ms == 0) {

@@ -49,6 +49,10 @@
 #define REST_MS       50
 #define ROUND_REST_MS 20
 
+/* The nodes may be far from each other, which a caller cannot measure. A single
+ * call therefore gives an attempt twice the time after a timeout. */
+#define DOUBLINGS_MAX 2u
+
 enum search_state {
     SEARCH_RESTING,
     SEARCH_CALLING,
@@ -61,8 +65,9 @@ struct search {
     uint32_t shard;
     struct shard_result *result; /* borrowed; its node is the next to call */
     struct leader_search order;
-    size_t n_failed; /* attempts */
-    int64_t due_ms;  /* the end of the rest */
+    size_t n_failed;      /* attempts */
+    unsigned n_doublings; /* of the time limit of an attempt */
+    int64_t due_ms;       /* the end of the rest */
     struct rpc_call rpc;
 };
 
@@ -183,7 +188,8 @@ static void prepare(const struct run *run, struct search *search)
                               .lane = RPC_CONTROL,
                               .request = run->call.request,
                               .deadline_ms =
-                                  clock_mono_ms() + run->call.attempt_ms };
+                                  clock_mono_ms() + (run->call.attempt_ms
+                                                     << search->n_doublings) };
     if (round != NULL && round->request != NULL) {
         leader_call_address(round->request, run->call.map, search->shard);
     } else if (round != NULL) {
@@ -240,6 +246,9 @@ static void take_reply(const struct run *run, struct search *search)
     if (rpc->rc == 0 && rc != -EREMCHG) {
         finish(search, rc, rpc_call_take_reply(rpc));
     } else {
+        if (rc == -ETIMEDOUT && run->round == NULL) {
+            search->n_doublings = MIN(search->n_doublings + 1, DOUBLINGS_MAX);
+        }
         try_next(run, search, rc, has_hint ? leader_call_hint(rpc->reply) : 0);
     }
     rpc_call_clear(rpc);

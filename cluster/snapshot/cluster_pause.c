@@ -9,6 +9,7 @@
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rpc/rpc_distance.h"
 #include "proto/stubs.pb-c.h"
 
 #define CALL_MS   1000
@@ -20,6 +21,9 @@
  * time doubles after each attempt for which it was too short. */
 #define PAUSE_MS_MIN 500u
 #define PAUSE_MS_MAX 4000u
+
+/* A pause lasts about so many round trips between distant nodes. */
+#define PAUSE_ROUND_TRIPS 6u
 
 /* Step 3. */
 struct polling {
@@ -238,7 +242,9 @@ int cluster_pause_run(struct cluster_pause *pause, struct errmsg *msg)
 {
     const struct shard_calls *calls = pause->calls;
     int64_t end_ms = clock_mono_ms() + RETRY_MS;
-    uint32_t limit_ms = PAUSE_MS_MIN;
+    uint32_t allowance_ms =
+        PAUSE_ROUND_TRIPS * *rpc_client_round_trip(calls->rpc);
+    uint32_t limit_ms = MIN(PAUSE_MS_MIN + allowance_ms, PAUSE_MS_MAX);
     bool is_flushed = false;
 
     while (clock_mono_ms() < end_ms) {

@@ -22,6 +22,7 @@
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_client_internal.h"
+#include "common/rpc/rpc_distance.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_message.h"
 #include "common/rpc/rpc_metrics.h"
@@ -274,6 +275,17 @@ static int enter_queue(struct rpc_queue *queue, struct rpc_call_impl *impl)
     return rc == -EINPROGRESS ? 0 : rc;
 }
 
+/* A call whose deadline has passed is not sent. */
+static int64_t extend_deadline(int64_t deadline_ms, const struct rpc_peer *peer)
+{
+    int64_t allowance_ms = rpc_peer_allowance_ms(peer);
+
+    return allowance_ms == 0 || deadline_ms > INT64_MAX - allowance_ms ||
+                   deadline_ms <= clock_mono_ms()
+               ? deadline_ms
+               : deadline_ms + allowance_ms;
+}
+
 static int try_start(struct rpc_queue *queue,
                      struct rpc_peer *peer,
                      struct rpc_call *call)
@@ -300,12 +312,12 @@ static int try_start(struct rpc_queue *queue,
     grpc_metadata_array_init(&impl->initial_metadata);
     grpc_metadata_array_init(&impl->trailing_metadata);
     impl->details = grpc_empty_slice();
-    impl->exchange = (struct rpc_exchange){ .method = impl->relay != NULL
-                                                          ? RPC_FORWARD_METHOD
-                                                          : call->method->path,
-                                            .cq = queue->cq,
-                                            .deadline_ms = call->deadline_ms,
-                                            .start = start_batch };
+    impl->exchange = (struct rpc_exchange){
+        .method = impl->relay != NULL ? RPC_FORWARD_METHOD : call->method->path,
+        .cq = queue->cq,
+        .deadline_ms = extend_deadline(call->deadline_ms, peer),
+        .start = start_batch
+    };
     rc = enter_queue(queue, impl);
     if (rc != 0) {
         grpc_byte_buffer_destroy(impl->sent);

@@ -13,6 +13,7 @@
 #include "common/metrics.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client_internal.h"
+#include "common/rpc/rpc_distance.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_peer.h"
 #include "common/rpc/rpc_pin.h"
@@ -44,6 +45,7 @@ struct rpc_client {
     uint64_t last_waits;           /* `waits` at the poller's previous step */
     int64_t reconnecting_until_ms; /* atomic: see poll_when_idle() */
     _Atomic bool spreads_data;
+    _Atomic uint32_t round_trip_ms;
 
     pthread_mutex_t lock;                /* guards what follows */
     struct identity *identity;           /* counted; NULL: plain text */
@@ -425,4 +427,9 @@ void rpc_client_spread_data(struct rpc_client *client)
 size_t rpc_client_n_data_links(const struct rpc_client *client)
 {
     return client->spreads_data ? RPC_SPREAD_LINKS : 1;
+}
+
+_Atomic uint32_t *rpc_client_round_trip(struct rpc_client *client)
+{
+    return &client->round_trip_ms;
 }

@@ -106,7 +106,7 @@ struct rpc_call {
                               longer than until `done` */
     size_t payload_offset; /* in payload */
     size_t payload_size;   /* 0: no payload */
-    int64_t deadline_ms;   /* in clock_mono_ms(); required */
+    int64_t deadline_ms; /* in clock_mono_ms(); required; see rpc_distance.h */
 
     /* Called exactly once, from rpc_queue_wait() on the queue of the call. */
     void (*done)(struct rpc_call *call);

@@ -10,6 +10,7 @@
 #include "common/log.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_credentials.h"
+#include "common/rpc/rpc_distance.h"
 #include "common/rpc/rpc_prepare.h"
 #include "common/rpc_address.h"
 
@@ -89,6 +90,11 @@ bool rpc_peer_is_up(const struct rpc_peer *peer)
 
     return !__atomic_load_n(&peer->is_avoided, __ATOMIC_RELAXED) &&
            (since == 0 || clock_mono_ms() - since >= DOWN_MS);
+}
+
+int64_t rpc_peer_allowance_ms(const struct rpc_peer *peer)
+{
+    return peer->allowance_ms;
 }
 
 const char *rpc_peer_address(const struct rpc_peer *peer)

@@ -36,6 +36,7 @@ struct rpc_peer {
     struct rpc_timer *watch; /* borrowed; NULL: the path is not watched */
     unsigned symptoms;
     bool is_avoided;
+    _Atomic uint32_t allowance_ms; /* see rpc_distance.h */
 
     /* Failed integrity checks: their number, and when the last two were. */
     _Atomic uint64_t n_damaged;

@@ -42,6 +42,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "storaged/raft/raft_group_internal.h"
 
@@ -71,8 +72,10 @@ int group_enter(struct raft_group *group, uint64_t now_ms)
 static void adapt_election_timeout(struct raft_group *group)
 {
     struct raft *raft = &group->raft;
-    unsigned base_ms = group->config.election_ms;
-    unsigned ms = raft->election_timeout;
+    const _Atomic uint32_t *round_trip_ms = group->config.round_trip_ms;
+    unsigned base_ms = group->config.election_ms +
+                       (round_trip_ms != NULL ? 2 * *round_trip_ms : 0);
+    unsigned ms = MAX(raft->election_timeout, base_ms);
 
     if (raft->state == RAFT_LEADER ||
         (raft->state == RAFT_FOLLOWER &&

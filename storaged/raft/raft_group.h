@@ -84,6 +84,9 @@ struct raft_group_config {
     uint32_t node; /* the node that hosts this replica */
     /* must differ between replicas to avoid split votes */
     unsigned seed;
+    /* Borrowed: the round trip between nodes, two of which lengthen the
+     * election timeout. NULL: it is negligible. */
+    const _Atomic uint32_t *round_trip_ms;
     unsigned election_ms;  /* 0: 500 */
     unsigned heartbeat_ms; /* 0: 50 */
     unsigned install_ms;   /* until a snapshot is offered again; 0: 1000 */

@@ -90,11 +90,12 @@ struct raft_node_config {
     bool create;
     uint64_t cluster;
     uint32_t node;
-    unsigned election_ms;  /* 0: RAFT_NODE_ELECTION_MS */
-    unsigned heartbeat_ms; /* 0: RAFT_NODE_HEARTBEAT_MS */
-    unsigned restart_ms;   /* 0: RAFT_NODE_RESTART_MS */
-    uint64_t trailing;     /* entries that a snapshot leaves in the log for slow
-                              followers; 0: RAFT_NODE_TRAILING */
+    const _Atomic uint32_t *round_trip_ms; /* as in struct raft_group_config */
+    unsigned election_ms;                  /* 0: RAFT_NODE_ELECTION_MS */
+    unsigned heartbeat_ms;                 /* 0: RAFT_NODE_HEARTBEAT_MS */
+    unsigned restart_ms;                   /* 0: RAFT_NODE_RESTART_MS */
+    uint64_t trailing; /* entries that a snapshot leaves in the log for slow
+                          followers; 0: RAFT_NODE_TRAILING */
     /* Bytes for the applied entries of all groups, and as many for those that
      * wait to be applied; 0: RAFT_NODE_MEMORY */
     uint64_t memory;

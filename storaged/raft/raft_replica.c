@@ -263,6 +263,7 @@ int replica_begin(struct node_replica *replica,
         .group = replica->group,
         .node = node->config.node,
         .seed = make_seed(replica),
+        .round_trip_ms = node->config.round_trip_ms,
         .election_ms = node->config.election_ms,
         /* Rounded up to the grid, this gives the node's heartbeat interval. */
         .heartbeat_ms = (unsigned)(node->leader_grid_ms - node->grid_ms),

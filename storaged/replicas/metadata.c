@@ -13,6 +13,7 @@
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/rpc/path/path_watch.h"
+#include "common/rpc/rpc_distance.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/service/follower_room.h"
 #include "storaged/meta/service/meta_admission.h"
@@ -364,6 +365,7 @@ static int raft_open(struct metadata *metadata, struct errmsg *msg)
         .memory = metadata->config.raft_memory,
         .wal_limit = meta_admission_spared(metadata->config.reserve),
         .feature_level = &metadata->feature_level,
+        .round_trip_ms = rpc_client_round_trip(metadata->config.rpc),
         .send = send_messages,
         .context = metadata
     };

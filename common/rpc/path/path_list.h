@@ -16,7 +16,8 @@ struct path {
     bool is_listed;   /* false: the node has left, or has another address */
     bool is_used;     /* this process has had symptoms of its own */
     int64_t until_ms; /* when it may be dropped; INT64_MAX: it is permanent */
-    uint32_t distance_us; /* the shortest round trip so far; 0: unknown */
+    uint32_t distance_us;   /* the shortest round trip so far; 0: unknown */
+    uint32_t round_trip_ms; /* the latest one, as in rpc_distance.h */
 
     /* Of the last examination. */
     bool can_relay; /* `witness` can be the relay */

@@ -18,6 +18,7 @@
 #include "common/rpc/path/path_exam.h"
 #include "common/rpc/path/path_list.h"
 #include "common/rpc/rpc_client_internal.h"
+#include "common/rpc/rpc_distance.h"
 #include "common/thread/lock_guard.h"
 
 /* The rest between two examinations of one path. For a node that seems to be
@@ -129,11 +130,6 @@ static void take_verdict(struct path *path, int64_t now_ms)
     bool is_same = exam->fault == path->fault &&
                    (witness != NULL) == (path->witness != NULL);
 
-    if (exam->wire.handshake_us != 0 &&
-        (path->distance_us == 0 ||
-         exam->wire.handshake_us < path->distance_us)) {
-        path->distance_us = exam->wire.handshake_us;
-    }
     path->n_repeats = is_same ? MIN(path->n_repeats + 1, DOWN_DOUBLINGS) : 0;
     path->fault = exam->fault;
     path->witness = witness;
@@ -145,6 +141,47 @@ static void take_verdict(struct path *path, int64_t now_ms)
     path->end_ms = now_ms;
     path->exam = NULL;
     free(exam);
+}
+
+static uint32_t find_farthest_locked(const struct path_watch *watch)
+{
+    uint32_t ms = 0;
+
+    for (size_t i = 0; i < watch->paths.n; i++) {
+        const struct path *path = &watch->paths.items[i];
+
+        if (path->is_listed && path->fault != PATH_CUT) {
+            ms = MAX(ms, path->round_trip_ms);
+        }
+    }
+    return ms;
+}
+
+/* Take a measured round trip at once, because the rest of the examination lasts
+ * many more. A long one prompts the examination of the other paths, which may
+ * have grown too. */
+static void take_distance_locked(const struct path_watch *watch,
+                                 struct path *path,
+                                 uint32_t us)
+{
+    _Atomic uint32_t *farthest_ms = rpc_client_round_trip(watch->client);
+    uint32_t ms = us / 1000 < RPC_DISTANCE_MIN_MS
+                      ? 0
+                      : MIN(us / 1000, RPC_DISTANCE_MAX_MS);
+    bool has_moved = ms > 2 * *farthest_ms;
+
+    path->distance_us =
+        path->distance_us != 0 ? MIN(path->distance_us, us) : us;
+    path->round_trip_ms = ms;
+    *farthest_ms = MAX(ms, find_farthest_locked(watch));
+    for (size_t i = 0; i < watch->paths.n; i++) {
+        const struct path *other = &watch->paths.items[i];
+
+        other->peer->allowance_ms = 2 * (other->round_trip_ms + *farthest_ms);
+        if (has_moved && other != path) {
+            rpc_peer_suspect(other->peer, RPC_SYMPTOM_SLOW);
+        }
+    }
 }
 
 /* A new fault may be on this side, which the other paths will show. */
@@ -177,6 +214,10 @@ static int64_t continue_exam_locked(struct path_watch *watch,
     struct path_exam *exam = path->exam;
     int64_t next_ms = path_exam_step(exam, now_ms);
 
+    if (exam->wire.handshake_us != 0) {
+        take_distance_locked(watch, path, exam->wire.handshake_us);
+        exam->wire.handshake_us = 0;
+    }
     if (exam->state == EXAM_DONE) {
         end_exam_locked(watch, path, now_ms);
         return INT64_MAX;

@@ -44,6 +44,9 @@
 #define SMALL_STALL_MS 2000
 #define STALL_RTTS     4
 
+/* A distant path gets only as many samples as take this long. */
+#define SAMPLING_US 3000000u
+
 /* The kernel does not signal acknowledgements, so they are polled. */
 #define POLL_MS_MIN 2
 #define POLL_MS_MAX 25
@@ -177,6 +180,15 @@ static void send_next(struct wire_probe *probe,
     probe->begin_ms = clock_mono_ms();
 }
 
+/* The packets that suffice if none is lost. A lossy path must pass them all. */
+static unsigned count_samples(const struct wire_probe *probe,
+                              const struct tcp_info *info)
+{
+    return probe->samples_min == WIRE_SAMPLES_MAX
+               ? WIRE_SAMPLES_MAX
+               : MIN(probe->samples_min, SAMPLING_US / MAX(info->tcpi_rtt, 1));
+}
+
 static void on_acknowledged(struct wire_probe *probe,
                             const struct tcp_info *info,
                             bool was_lost)
@@ -189,8 +201,9 @@ static void on_acknowledged(struct wire_probe *probe,
         send_next(probe, WIRE_LARGE, info);
     } else if (probe->n_losses > probe->losses_max) {
         conclude(probe, PATH_LOSS);
-    } else if (probe->n_samples >=
-               (probe->n_losses > 0 ? WIRE_SAMPLES_MAX : probe->samples_min)) {
+    } else if (probe->n_samples >= (probe->n_losses > 0
+                                        ? WIRE_SAMPLES_MAX
+                                        : count_samples(probe, info))) {
         conclude(probe, PATH_SOUND);
     } else {
         send_next(probe, WIRE_SAMPLING, info);

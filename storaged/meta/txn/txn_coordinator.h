@@ -27,7 +27,7 @@
 #include "storaged/meta/query/meta_read_txn.h"
 
 /* Timeouts, in milliseconds. */
-#define TXN_RESEND_MS  500   /* resend a request that has no reply */
+#define TXN_RESEND_MS  500   /* resend a request that has no reply, at first */
 #define TXN_PREPARE_MS 10000 /* abort a transaction not yet prepared */
 #define TXN_TIMEOUT_MS 20000 /* fail an op with -ETIMEDOUT */
 #define TXN_SCAN_MS    1000  /* interval between database scans */
@@ -71,6 +71,10 @@ struct txn_host {
 
     /* Find the move whose source is this shard (txn_mover.h). May be NULL. */
     bool (*find_move)(void *context, struct txn_move *ret_move);
+
+    /* Return the round trip between the nodes. May be NULL: it is negligible.
+     */
+    uint32_t (*round_trip_ms)(void *context);
 
     /* Rows of a move per log entry, 1..LOAN_OBJECTS_MAX; 0: the maximum. */
     uint32_t move_rows_max;

@@ -38,6 +38,7 @@ struct txn_op {
     bool is_leased;          /* last blocked by a lease of this shard */
     uint64_t tag;            /* of the call in flight; 0: none */
     int64_t due_ms;          /* time of the next attempt */
+    unsigned n_resends;      /* for txn_resend_ms() */
     int64_t deadline_ms;     /* deadline for completing the op */
     int64_t wait_ms;         /* before the latest attempt; 0: it is the first */
     struct txn_peeks peeks;
@@ -82,8 +83,9 @@ struct txn {
     uint64_t tag;                      /* of the call in flight; 0: none */
     uint64_t part_tags[TXN_PARTS_MAX]; /* of the calls to parts; 0: none */
     uint64_t forget_tag;               /* of the call that forgets it */
-    int64_t due_ms;   /* when to resend calls that have no reply */
-    int64_t abort_ms; /* when to abort the transaction */
+    int64_t due_ms;     /* when to resend calls that have no reply */
+    unsigned n_resends; /* in this state */
+    int64_t abort_ms;   /* when to abort the transaction */
 };
 
 /* A part prepared on this shard that waits for another shard's coordinator. */
@@ -223,3 +225,8 @@ void txn_op_reply(struct txn_coordinator *c,
 void txn_op_tick(struct txn_coordinator *c,
                  struct txn_op *client_op,
                  int64_t now_ms);
+
+/* How long to wait for a reply after `n_resends` such waits were in vain. A
+ * resend voids the earlier call, so the time grows until replies are in time,
+ * however slow the disks or the network are. */
+int64_t txn_resend_ms(const struct txn_coordinator *c, unsigned n_resends);

@@ -126,7 +126,7 @@ void txn_op_attempt(struct txn_coordinator *c,
                     struct txn_op *client_op,
                     int64_t now_ms)
 {
-    client_op->due_ms = now_ms + TXN_RESEND_MS;
+    client_op->due_ms = now_ms + txn_resend_ms(c, client_op->n_resends);
     if (client_op->is_stated) {
         txn_run(c, client_op, now_ms, NULL);
     } else if (client_op->is_remote) {
@@ -241,7 +241,7 @@ static void peeked(struct txn_coordinator *c,
         peeked_inode->entry = seen->entry_ino;
         peeked_inode->entry_type = seen->entry_type;
     }
-    client_op->due_ms = now_ms + TXN_RESEND_MS;
+    client_op->due_ms = now_ms + txn_resend_ms(c, client_op->n_resends);
     plan_op(c, client_op, now_ms);
 }
 
@@ -279,6 +279,7 @@ void txn_op_tick(struct txn_coordinator *c,
         txn_detach_op(c, client_op, now_ms);
         txn_op_complete(c, client_op, -ETIMEDOUT, NULL, 0);
     } else if (client_op->state != TXN_OP_TXN && now_ms >= client_op->due_ms) {
+        client_op->n_resends += client_op->state != TXN_OP_WAIT;
         txn_op_attempt(c, client_op, now_ms);
     }
 }

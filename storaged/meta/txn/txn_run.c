@@ -38,6 +38,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/state_machine.h"
 #include "storaged/meta/db/meta_db_internal.h"
@@ -46,6 +47,10 @@
 
 /* The delay before a walk retries a locked directory. */
 #define WALK_WAIT_MS 5
+
+/* See txn_resend_ms(). A call may wait for a commit before its own. */
+#define RESEND_DOUBLINGS_MAX 3u
+#define RESEND_ROUND_TRIPS   4
 
 /* Maximum number of transactions that one log entry forgets. */
 #define FORGETS_MAX 64u
@@ -81,6 +86,7 @@ static void set_state(struct txn *txn, enum txn_state state)
 {
     assert(state_can_move(&machine, (state_id)txn->state, (state_id)state));
     txn->state = state;
+    txn->n_resends = 0;
     txn->tag = 0;
     memset(txn->part_tags, 0, sizeof txn->part_tags);
 }
@@ -313,10 +319,19 @@ static void send_walk(struct txn_coordinator *c, struct txn *txn)
     txn_call_peek(c, &txn->tag, &peek);
 }
 
+int64_t txn_resend_ms(const struct txn_coordinator *c, unsigned n_resends)
+{
+    int64_t round_trip_ms =
+        c->host->round_trip_ms != NULL ? c->host->round_trip_ms(c->context) : 0;
+
+    return ((int64_t)TXN_RESEND_MS << MIN(n_resends, RESEND_DOUBLINGS_MAX)) +
+           RESEND_ROUND_TRIPS * round_trip_ms;
+}
+
 /* Make the calls that the state waits for. */
 static void send(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
 {
-    txn->due_ms = now_ms + TXN_RESEND_MS;
+    txn->due_ms = now_ms + txn_resend_ms(c, txn->n_resends);
     switch (txn->state) {
     case TXN_PREPARE:
     case TXN_FINISH:
@@ -681,6 +696,7 @@ void txn_tick(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
         (txn->state == TXN_COMMIT && now_ms >= txn->due_ms)) {
         enter(c, txn, TXN_ABORT, now_ms);
     } else if (now_ms >= txn->due_ms) {
+        txn->n_resends++;
         send(c, txn, now_ms);
     }
 }

@@ -10,6 +10,7 @@
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/rpc/rpc_distance.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/services.pb-c.h"
@@ -377,11 +378,19 @@ static bool host_find_move(void *context, struct txn_move *ret_move)
     return is_found;
 }
 
+static uint32_t host_round_trip_ms(void *context)
+{
+    const struct txn_shard *shard = context;
+
+    return *rpc_client_round_trip(shard->runner->config.rpc);
+}
+
 static const struct txn_host host = { .call = host_call,
                                       .answer = host_answer,
                                       .list = host_list,
                                       .shard_of = host_shard_of,
-                                      .find_move = host_find_move };
+                                      .find_move = host_find_move,
+                                      .round_trip_ms = host_round_trip_ms };
 
 /* -------------------------------------------------------------- the thread */
 

@@ -38,6 +38,7 @@
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rpc/rpc_distance.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
@@ -480,6 +481,8 @@ static void check_timeouts_locked(struct read_check *check,
 {
     struct read_request **place = &check->waiting;
     int64_t now_ms = clock_mono_ms();
+    int64_t timeout_ms = check->config.timeout_ms +
+                         INT64_C(2) * *rpc_client_round_trip(check->config.rpc);
 
     for (struct node *node = check->nodes; node != NULL; node = node->next) {
         node->is_slow |= node->is_in_flight &&
@@ -488,7 +491,7 @@ static void check_timeouts_locked(struct read_check *check,
     while (*place != NULL) {
         struct read_request *request = *place;
 
-        if (now_ms - request->submitted_ms >= check->config.timeout_ms) {
+        if (now_ms - request->submitted_ms >= timeout_ms) {
             complete_locked(check, place, -EREMCHG, results);
             continue;
         }

@@ -21,7 +21,7 @@
 #include "storaged/raft/raft_node.h"
 
 /* FALLBACK_MS: how long to wait for a reply before the other voters are queried
- * too. TIMEOUT_MS: how long until a read fails. */
+ * too. TIMEOUT_MS: how long until a read fails, plus two round trips. */
 #define READ_CHECK_FALLBACK_MS 5
 #define READ_CHECK_TIMEOUT_MS  500
 

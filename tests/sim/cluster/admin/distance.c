@@ -4,22 +4,32 @@
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/run/report.h"
 
+/* failures.md, "Distant nodes" */
+#define WAIT_ROUND_TRIPS 200
+
 static struct link_fault links[HOSTS_MAX * HOSTS_MAX];
 static unsigned n_links;
-static int64_t round_trip_ns;
 
-/* It has no event, because distance excuses nothing. */
+static int64_t choose_round_trip_ns(void)
+{
+    if (!run_is_tolerant() || !choose_flag("fault.distance", 15)) {
+        return 0;
+    }
+    return (choose_flag("distance.satellite", 50)
+                ? choose("distance.satellite_ms", 400, 700)
+                : choose_scale("distance.sites_ms", 10, 200)) *
+           MILLISECOND;
+}
+
+/* It has no event, because distance excuses no error. */
 void distance_begin(void)
 {
+    int64_t round_trip_ns = choose_round_trip_ns();
     unsigned n = sim_cluster.n_hosts;
 
-    if (!run_is_tolerant() || !choose_flag("fault.distance", 15)) {
+    if (round_trip_ns == 0) {
         return;
     }
-    round_trip_ns = (choose_flag("distance.satellite", 50)
-                         ? choose("distance.satellite_ms", 400, 700)
-                         : choose_scale("distance.sites_ms", 10, 200)) *
-                    MILLISECOND;
     for (n_links = 0; n_links < n * n; n_links++) {
         links[n_links] = (struct link_fault){
             .from = sim_cluster.hosts[n_links / n],
@@ -36,10 +46,10 @@ void distance_end(void)
     while (n_links > 0) {
         network_remove_fault(&links[--n_links]);
     }
-    round_trip_ns = 0;
 }
 
-int64_t distance_round_trip_ns(void)
+int64_t distance_tolerated_wait_ns(void)
 {
-    return round_trip_ns;
+    return TOLERATED_WAIT_NS +
+           WAIT_ROUND_TRIPS * choose_round_trip_ns() / SECOND * SECOND;
 }

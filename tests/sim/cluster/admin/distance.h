@@ -8,5 +8,6 @@
 void distance_begin(void);
 void distance_end(void);
 
-/* What that adds to a round trip now, or 0. */
-int64_t distance_round_trip_ns(void);
+/* TOLERATED_WAIT_NS, plus what the manual adds to `timeout` for this distance.
+ */
+int64_t distance_tolerated_wait_ns(void);

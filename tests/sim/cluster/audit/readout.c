@@ -43,6 +43,21 @@ static int read_file(struct program *program, const char *path)
     return rc == -ENXIO ? 0 : rc;
 }
 
+static bool is_listed(struct program *program,
+                      const char *path,
+                      const char *name)
+{
+    struct sys_entry *entries;
+    int n = sys_list(program, path, &entries);
+    bool is_found = n < 0;
+
+    for (int i = 0; i < n; i++) {
+        is_found = is_found || strcmp(entries[i].name, name) == 0;
+    }
+    free(entries);
+    return is_found;
+}
+
 /* NOLINTNEXTLINE(misc-no-recursion): the trees are shallow */
 static char *read_tree(struct program *program, const char *path)
 {
@@ -57,7 +72,12 @@ static char *read_tree(struct program *program, const char *path)
         if (entries[i].type == S_IFDIR) {
             problem = read_tree(program, child);
         } else if (entries[i].type == S_IFREG) {
-            problem = describe(child, read_file(program, child));
+            int rc = read_file(program, child);
+
+            /* The last rename of a client that has ended may still commit. */
+            if (rc != -ENOENT || is_listed(program, path, entries[i].name)) {
+                problem = describe(child, rc);
+            }
         }
         free(child);
     }

@@ -8,6 +8,7 @@
 
 #include "fusefs/ops/flush_request.h"
 #include "fusefs/ops/upgrade_request.h"
+#include "tests/sim/cluster/admin/distance.h"
 #include "tests/sim/cluster/admin/permit.h"
 #include "tests/sim/cluster/mount/kernel.h"
 #include "tests/sim/cluster/mount/life.h"
@@ -126,6 +127,8 @@ struct mount *mount_new(const char *name, enum mount_kind kind)
     } else if (!run_is_tolerant()) {
         mount->options.timeout_ns =
             choose_scale(key(mount, "timeout_s"), 4, 30) * SECOND;
+    } else {
+        mount->options.timeout_ns = distance_tolerated_wait_ns();
     }
     if (kind == MOUNT_BY_SEED) {
         choose_options(mount);

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <sys/param.h>
 
+#include "tests/sim/cluster/admin/distance.h"
 #include "tests/sim/cluster/admin/permit.h"
 #include "tests/sim/cluster/workload/contact.h"
 
@@ -86,7 +87,7 @@ static void check_wait(const struct call *call)
     if (ns >= 5 * SECOND) {
         report_count("calls.tolerated_wait.%02d_s", (int)(ns / SECOND / 5 * 5));
     }
-    if (ns > TOLERATED_WAIT_NS) {
+    if (ns > distance_tolerated_wait_ns()) {
         sim_fail("long wait", "%s: %s has taken %.1f s", call->mount->name,
                  call->text, (double)ns / SECOND);
     }
