@@ -160,6 +160,7 @@ static void take_replica(struct replica_status *replica,
          i++) {
         replica->members[replica->n_members++] = reply->member[i];
     }
+    replica->behind = reply->behind;
     replica->n_voters = MIN(reply->n_voters, replica->n_members);
 }
 

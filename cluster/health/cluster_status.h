@@ -79,6 +79,7 @@ struct replica_status {
     bool up;               /* it replied */
     struct errmsg failure; /* why it is not up */
     bool leads;            /* it considers itself the leader */
+    uint32_t behind;       /* leaders: as in ShardStatsReply */
     uint64_t term;
     uint64_t applied;   /* index of the last entry */
     uint64_t committed; /* leaders: index of the last committed entry */

@@ -37,6 +37,27 @@ static void exclude_non_members(struct shard_status *shard,
     }
 }
 
+/* A follower may reply to this program, and yet get no entries from its leader.
+ */
+static void mark_behind(struct shard_status *shard,
+                        const struct cluster_shard *place)
+{
+    const struct replica_status *leader = shard->leader;
+
+    for (size_t m = 0; leader != NULL && m < leader->n_members &&
+                       cluster_shard_has_ids(place);
+         m++) {
+        for (size_t i = 0;
+             i < shard->n_replicas && (leader->behind >> m & 1) != 0; i++) {
+            struct replica_status *replica = &shard->replicas[i];
+
+            if (replica->up && place->replica_ids[i] == leader->members[m]) {
+                replica->is_catching_up = true;
+            }
+        }
+    }
+}
+
 /* A node whose block store has failed serves its replicas until it restarts. */
 static void exclude_failed_nodes(const struct cluster_status *status,
                                  struct shard_status *shard)
@@ -88,6 +109,7 @@ static void assess_shard(const struct cluster_status *status,
     }
     exclude_non_members(shard, place);
     exclude_failed_nodes(status, shard);
+    mark_behind(shard, place);
     for (size_t i = 0; i < shard->n_replicas; i++) {
         struct replica_status *replica = &shard->replicas[i];
 

@@ -99,6 +99,7 @@ int group_leave(struct raft_group *group, int rc)
     if (group->failed == 0 && GUARD(G22)) {
         adapt_election_timeout(group);
     }
+    group_mark_commit(group);
     group->is_busy = false;
     return group->failed != 0 ? group->failed : rc;
 }
@@ -729,6 +730,7 @@ void raft_group_get_status(const struct raft_group *group,
     group_members(group, &status.members);
     self = raft_members_find(&status.members, group->replica);
     status.is_voter = self != NULL && self->role == MEMBER_VOTER;
+    status.behind = group_find_behind(group, &status.members);
     status.can_change_members = group_can_change_members(group);
     *ret_status = status;
 }

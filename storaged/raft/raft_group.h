@@ -206,6 +206,9 @@ struct raft_group_status {
     uint64_t catch_up_index;
     bool is_voter;               /* by the newest members */
     struct raft_members members; /* the newest, maybe not yet committed */
+    /* leaders only: a bit for each of `members` that is a voter, and lacks
+     * entries that were committed several seconds ago */
+    uint32_t behind;
     /* leaders only: the membership and the term's first entry are committed, so
      * the membership may be changed */
     bool can_change_members;

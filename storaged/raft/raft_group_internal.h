@@ -140,7 +140,10 @@ struct raft_group {
 
     struct lagging_follower
         lagging[RAFT_MEMBERS_MAX]; /* of the present leadership */
-    uint64_t catch_up_index;       /* as in struct raft_group_status */
+    /* A leader's commit index at `marked_ms`, and at the mark before that. */
+    uint64_t commit_marks[2];
+    uint64_t marked_ms;
+    uint64_t catch_up_index; /* as in struct raft_group_status */
 
     /* of the present leadership */
     struct follower_batch batches[RAFT_MEMBERS_MAX];
@@ -238,6 +241,14 @@ MUST_CHECK int group_advance_transfer(struct raft_group *group,
 
 /* As leader, record that a snapshot is being offered to `replica`. */
 void group_note_offer(struct raft_group *group, uint64_t replica);
+
+/* After each step: mark the commit index now and then. */
+void group_mark_commit(struct raft_group *group);
+
+/* Return a bit for each of the members that is a voter, and lacks entries that
+ * this leader committed several seconds ago. */
+uint32_t group_find_behind(const struct raft_group *group,
+                           const struct raft_members *members);
 
 /* Update the state of lagging followers after `message` has been processed. */
 void group_note_progress(struct raft_group *group,

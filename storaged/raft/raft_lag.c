@@ -15,6 +15,9 @@
 /* Long enough for a follower whose disk is busy with the copy. */
 #define UNRESPONSIVE_MS 30000u
 
+/* A follower counts as behind after one to two such periods. */
+#define MARK_MS 5000u
+
 static struct lagging_follower *find_laggard(struct raft_group *group,
                                              uint64_t replica)
 {
@@ -105,4 +108,33 @@ uint64_t group_retained_index(const struct raft_group *group)
         }
     }
     return lowest;
+}
+
+void group_mark_commit(struct raft_group *group)
+{
+    if (group->raft.state != RAFT_LEADER) {
+        group->commit_marks[0] = group->commit_marks[1] = 0;
+    } else if (group->now_ms >= group->marked_ms + MARK_MS) {
+        group->commit_marks[1] = group->commit_marks[0];
+        group->commit_marks[0] = raft_commit_index(&group->raft);
+        group->marked_ms = group->now_ms;
+    }
+}
+
+uint32_t group_find_behind(const struct raft_group *group,
+                           const struct raft_members *members)
+{
+    uint32_t bits = 0;
+
+    for (size_t i = 0; i < members->n && group->commit_marks[1] > 0; i++) {
+        const struct raft_member *member = &members->member[i];
+        uint64_t match;
+
+        if (member->role == MEMBER_VOTER && member->id != group->replica &&
+            raft_group_get_match(group, member->id, &match) == 0 &&
+            match < group->commit_marks[1]) {
+            bits |= 1u << i;
+        }
+    }
+    return bits;
 }

@@ -218,6 +218,7 @@ struct raft_view {
     size_t n_needed;
     struct raft_members members; /* the newest, of all roles */
     uint64_t catch_up_index;     /* as in struct raft_group_status */
+    uint32_t behind;             /* as in struct raft_group_status */
     bool can_change_members;     /* as in struct raft_group_status */
 };
 

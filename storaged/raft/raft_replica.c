@@ -161,6 +161,7 @@ static void make_view(const struct node_replica *replica,
     ret_view->committed = status.commit;
     ret_view->last = status.last;
     ret_view->catch_up_index = status.catch_up_index;
+    ret_view->behind = status.behind;
     ret_view->read_index = read.index;
     ret_view->leader_node = status.leader_node;
     ret_view->can_change_members = status.can_change_members;

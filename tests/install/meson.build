@@ -12,6 +12,7 @@ foreach name : ['arm64', 'client', 'upgrade3', 'drill6', 'drill2', 'drill1',
   test('archive_' + name, files('archive.sh'), args: [meson.project_build_root(), name],
     suite: 'packages', priority: name in ['arm64', 'client'] ? 1 : 0, timeout: 3600)
 endforeach
+test('newer_grpc', files('newer_grpc.sh'), args: [meson.project_build_root()], suite: 'packages', priority: 2, timeout: 3600)
 test('readme', files('readme.sh'), args: [meson.project_build_root()], suite: 'install', priority: 30, timeout: 180)
 test('installed', files('installed.sh'), args: [meson.project_build_root()], suite: 'install', priority: 10, timeout: 120)
 test('setup', files('setup.sh'), suite: 'install', timeout: 120)

@@ -80,6 +80,7 @@ static void answer_shard(struct rpc_request *request, void *context)
     reply.searches_outdated = fake->searches_outdated;
     reply.assesses_damage = fake->assesses_damage;
     reply.member = members;
+    reply.behind = fake->behind;
     reply.n_member = fake->n_members;
     reply.n_voters = fake->n_voters;
     reply.verifies = fake->n_verified > 0;

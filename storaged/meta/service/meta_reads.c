@@ -234,6 +234,7 @@ static void add_view(struct shard *shard, Gabion__ShardStatsReply *reply)
         reply->leads = view.is_leader;
         reply->committed = view.is_leader ? view.read_index : 0;
         reply->catching_up = reply->applied < view.catch_up_index;
+        reply->behind = view.behind;
         reply->settled = view.can_change_members;
         add_members(&view.members, reply);
     } else {

@@ -226,6 +226,8 @@ void txn_op_tick(struct txn_coordinator *c,
                  struct txn_op *client_op,
                  int64_t now_ms);
 
+int64_t txn_round_trip_ms(const struct txn_coordinator *c);
+
 /* How long to wait for a reply after `n_resends` such waits were in vain. A
  * resend voids the earlier call, so the time grows until replies are in time,
  * however slow the disks or the network are. */

@@ -137,13 +137,19 @@ void txn_op_attempt(struct txn_coordinator *c,
     }
 }
 
+/* A transaction holds its locks for about so many round trips. */
+#define WAIT_ROUND_TRIPS_MAX 8
+
 /* The delay has jitter, so that conflicting ops do not keep colliding. */
 void txn_op_back_off(struct txn_coordinator *c,
                      struct txn_op *client_op,
                      int64_t now_ms)
 {
     int64_t max_ms = client_op->is_stated ? BATCH_WAIT_MS_MAX : WAIT_MS_MAX;
-    int64_t wait_ms = backoff_next(client_op->wait_ms, WAIT_MS_MIN, max_ms);
+    int64_t round_trip_ms = txn_round_trip_ms(c);
+    int64_t wait_ms =
+        backoff_next(client_op->wait_ms, WAIT_MS_MIN + round_trip_ms / 2,
+                     max_ms + WAIT_ROUND_TRIPS_MAX * round_trip_ms);
 
     client_op->wait_ms = wait_ms;
     client_op->state = TXN_OP_WAIT;

@@ -319,13 +319,16 @@ static void send_walk(struct txn_coordinator *c, struct txn *txn)
     txn_call_peek(c, &txn->tag, &peek);
 }
 
+int64_t txn_round_trip_ms(const struct txn_coordinator *c)
+{
+    return c->host->round_trip_ms != NULL ? c->host->round_trip_ms(c->context)
+                                          : 0;
+}
+
 int64_t txn_resend_ms(const struct txn_coordinator *c, unsigned n_resends)
 {
-    int64_t round_trip_ms =
-        c->host->round_trip_ms != NULL ? c->host->round_trip_ms(c->context) : 0;
-
     return ((int64_t)TXN_RESEND_MS << MIN(n_resends, RESEND_DOUBLINGS_MAX)) +
-           RESEND_ROUND_TRIPS * round_trip_ms;
+           RESEND_ROUND_TRIPS * txn_round_trip_ms(c);
 }
 
 /* Make the calls that the state waits for. */

@@ -105,6 +105,18 @@ START_TEST(only_voters_are_redundancy)
 }
 END_TEST
 
+START_TEST(a_follower_that_stays_behind_is_no_redundancy)
+{
+    for (size_t i = 0; i < N_NODES; i++) {
+        map->shards[0].replica_ids[i] = i + 1;
+    }
+    leader->n_members = leader->n_voters = 5;
+    check_status(HEALTH_GOOD, 2, "healthy:");
+    leader->behind = 1u << 4;
+    check_status(HEALTH_DEGRADED, 1, "replica on node 5: down, catching up");
+}
+END_TEST
+
 START_TEST(damage_counts_before_a_shard_knows_of_it)
 {
     fakes[2].n_unreported_damage = 8;
@@ -229,6 +241,7 @@ int main(void)
                         sizeof key_cases / sizeof *key_cases);
     tcase_add_test(tcase, a_weak_coding_is_named_and_healthy_only_if_chosen);
     tcase_add_test(tcase, only_voters_are_redundancy);
+    tcase_add_test(tcase, a_follower_that_stays_behind_is_no_redundancy);
     tcase_add_test(tcase, damage_counts_before_a_shard_knows_of_it);
     tcase_add_test(tcase, a_replica_is_down_with_its_node);
     tcase_add_test(tcase, a_failing_disk_is_named);

@@ -95,6 +95,22 @@ START_TEST(the_log_is_not_kept_beyond_the_bound)
 }
 END_TEST
 
+START_TEST(a_follower_that_lacks_old_entries_is_reported)
+{
+    uint64_t index;
+
+    lead();
+    (void)commit(1, 5000);
+    (void)commit(1, 4000);
+    ck_assert_uint_eq(status().behind, 0);
+    (void)commit(1, 5000);
+    index = commit(1, 5000);
+    ck_assert_uint_eq(status().behind, 1u << (SLOW - SELF));
+    acknowledge(SLOW, index);
+    ck_assert_uint_eq(status().behind, 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("raft_lag");
@@ -104,6 +120,7 @@ int main(void)
     tcase_add_test(tcase, the_log_is_kept_until_the_follower_has_caught_up);
     tcase_add_test(tcase, the_log_is_not_kept_for_a_dead_follower);
     tcase_add_test(tcase, the_log_is_not_kept_beyond_the_bound);
+    tcase_add_test(tcase, a_follower_that_lacks_old_entries_is_reported);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
