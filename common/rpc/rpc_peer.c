@@ -119,12 +119,11 @@ void rpc_peer_note_damage(struct rpc_peer *peer)
     static struct log_limit limit;
     uint64_t n_more;
     int64_t now_ms = clock_mono_ms();
-    int64_t last_ms = atomic_exchange(&peer->damaged_ms[0], now_ms);
+    int64_t last_ms = atomic_exchange(&peer->damaged_ms, now_ms);
 
     if (last_ms != 0 && now_ms < last_ms + SAME_DAMAGE_MS) {
         return;
     }
-    peer->damaged_ms[1] = last_ms;
     peer->n_damaged++;
     if (log_limit_allow(&limit, LOG_PERIOD_MS, &n_more) != 0) {
         log_warn("the network has damaged a message, which was discarded "

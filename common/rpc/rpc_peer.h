@@ -38,9 +38,9 @@ struct rpc_peer {
     bool is_avoided;
     _Atomic uint32_t allowance_ms; /* see rpc_distance.h */
 
-    /* Failed integrity checks: their number, and when the last two were. */
+    /* Failed integrity checks: their number, and when the last one was. */
     _Atomic uint64_t n_damaged;
-    _Atomic int64_t damaged_ms[2];
+    _Atomic int64_t damaged_ms;
 
     _Atomic size_t n_spread;            /* calls so far */
     struct rpc_link links[RPC_N_LANES]; /* by enum rpc_lane */

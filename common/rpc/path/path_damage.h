@@ -5,7 +5,7 @@
 
 #include "common/rpc/path/path_watch.h"
 
-/* Store up to `n_max` paths that have damaged two messages within the last
+/* Store up to `n_max` paths that have damaged a message within the last
  * hour. Returns their number. */
 size_t path_damage_list(struct rpc_client *client,
                         struct path_report *ret_reports,

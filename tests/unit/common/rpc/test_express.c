@@ -363,18 +363,15 @@ START_TEST(a_slow_call_is_not_repeated)
 }
 END_TEST
 
-START_TEST(repeated_damage_is_reported_for_its_peer)
+START_TEST(damage_is_reported_for_its_peer)
 {
     struct cut_links *proxy = use_proxy();
     struct path_report report;
 
-    for (int i = 0; i < 2; i++) {
-        ck_assert_uint_eq(path_damage_list(client, &report, 1), 0);
-        (void)poll(NULL, 0, 20); /* or it would count as the same message */
-        warm_up_as(2);
-        cut_links_strike(proxy, CUT_LINKS_FLIP_BODY, i == 1);
-        ck_assert(is_repeated());
-    }
+    warm_up_as(2);
+    ck_assert_uint_eq(path_damage_list(client, &report, 1), 0);
+    cut_links_strike(proxy, CUT_LINKS_FLIP_BODY, _i == 1);
+    ck_assert(is_repeated());
     ck_assert_uint_eq(path_damage_list(client, &report, 1), 1);
     ck_assert(report.node == 1 && report.fault == PATH_DAMAGE);
     cut_links_free(proxy);
@@ -512,7 +509,7 @@ int main(void)
                         2 * CUT_LINKS_STALL, 2 * CUT_LINKS_N_FAULTS);
     tcase_add_test(tc, a_call_outlasts_a_thread_that_hangs);
     tcase_add_loop_test(tc, a_slow_call_is_not_repeated, 0, 2);
-    tcase_add_test(tc, repeated_damage_is_reported_for_its_peer);
+    tcase_add_loop_test(tc, damage_is_reported_for_its_peer, 0, 2);
     tcase_add_test(tc, no_caller_takes_all_connections);
     tcase_add_test(tc, connections_yield_their_descriptors);
     tcase_add_test(tc, a_caller_without_a_certificate_gets_no_ticket);

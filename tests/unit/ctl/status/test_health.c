@@ -113,7 +113,7 @@ START_TEST(a_follower_that_stays_behind_is_no_redundancy)
     leader->n_members = leader->n_voters = 5;
     check_status(HEALTH_GOOD, 2, "healthy:");
     leader->behind = 1u << 4;
-    check_status(HEALTH_DEGRADED, 1, "replica on node 5: down, catching up");
+    check_status(HEALTH_DEGRADED, 1, "1 shard with replicas down");
 }
 END_TEST
 
