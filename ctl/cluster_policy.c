@@ -217,6 +217,19 @@ int cluster_policy_set(const struct tree_call *call,
     return rc;
 }
 
+int cluster_policy_default_to_mirror(struct rpc_client *rpc,
+                                     struct cluster_map *map,
+                                     struct errmsg *msg)
+{
+    Gabion__SetSetting policy = GABION__SET_SETTING__INIT;
+
+    policy.setting = GABION__SETTING__SETTING_POLICY;
+    policy.value = policy_pack(1, 1);
+    return map->policy.m == 0
+               ? ADMINISTER(rpc, map, msg, SETTING, .setting = &policy)
+               : 0;
+}
+
 int cluster_policy_protect(const struct tree_call *call,
                            bool spares_own,
                            struct errmsg *msg)

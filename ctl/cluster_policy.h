@@ -25,6 +25,12 @@ MUST_CHECK int cluster_policy_set(const struct tree_call *call,
                                   const struct tree_path *path,
                                   struct errmsg *msg);
 
+/* Make two copies the default policy, unless that has redundancy already.
+ * Errors: those of map_change.h */
+MUST_CHECK int cluster_policy_default_to_mirror(struct rpc_client *rpc,
+                                                struct cluster_map *map,
+                                                struct errmsg *msg);
+
 /* Convert the files that follow the default policy to its coding. Unless it
  * `spares_own`, so are those whose own policy has no redundancy; they keep
  * their compression and their encryption. Errors: those of meta_client.h */

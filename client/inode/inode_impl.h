@@ -67,11 +67,15 @@ struct inode_pages {
     uint64_t raised_size TRANSIENT; /* if is_raising: it will be sure */
     uint64_t scanned_version HINT;  /* the last whose size the scanner took */
     uint64_t append_end RECOVERED;  /* see inode_size_appended() */
-    int64_t retry_ms HINT;         /* no revalidation before; clock_mono_ms() */
-    int64_t polled_ms HINT;        /* the last revalidation by the scanner */
-    int64_t written_ms HINT;       /* see inode_pages_note_write() */
-    int64_t crossed_ms TRANSIENT;  /* see inode_size_note_crossing() */
-    int64_t turn_ms TRANSIENT;     /* when the READ that has its turn came */
+    int64_t retry_ms HINT;        /* no revalidation before; clock_mono_ms() */
+    int64_t polled_ms HINT;       /* the last revalidation by the scanner */
+    int64_t written_ms HINT;      /* see inode_pages_note_write() */
+    int64_t crossed_ms TRANSIENT; /* see inode_size_note_crossing() */
+    int64_t turn_ms TRANSIENT;    /* when the READ that has its turn came */
+    /* The kernel may have unread pages in this range, whose READs were refused.
+     */
+    uint64_t refused_from HINT, refused_end HINT;
+    int64_t refused_ms HINT;       /* the last time */
     uint32_t n_turns TRANSIENT;    /* that have ended */
     uint32_t n_awaited TRANSIENT;  /* jobs for which requests wait briefly */
     uint32_t n_raises TRANSIENT;   /* see inode_size_stamp() */

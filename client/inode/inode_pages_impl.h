@@ -52,3 +52,6 @@ static inline void check_locked(struct inode *inode, uint64_t data_version)
         mark_locked(&inode->pages, 0);
     }
 }
+
+/* The kernel is about to drop all pages. */
+void inode_size_forget_refusals_locked(struct inode_pages *pages);

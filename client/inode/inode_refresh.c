@@ -187,6 +187,9 @@ static void invalidate_locked(struct inode *inode)
     pages->is_cached = pages->is_cached && offset > 0;
     pages->was_read = pages->was_read && offset > 0;
     pages->cached_end = offset;
+    if (offset == 0) {
+        inode_size_forget_refusals_locked(pages);
+    }
     pages->is_marked = false;
     pages->is_invalidating = true;
     pages->n_scans_stale = 0;

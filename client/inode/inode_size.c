@@ -17,9 +17,11 @@
  *    beyond the kernel's size. It waits for lower ones unless it ends where the
  *    file does.
  * 2. A readahead that may have been crossed is refused. The kernel then reads
- *    each page that a program needs again.
- * 3. The READ of a single page must not fail. If it may have been crossed, its
- *    page counts as stale, and a later READ lowers the size. */
+ *    each page that a program needs again. After a crash any READ may be old.
+ * 3. A page beyond the end is refused once in any case, because its first READ
+ *    is a readahead too. Its second is known to have come after that.
+ * 4. Any other READ of a single page must not fail. If it may have been
+ * crossed, its page counts as stale, and a later READ lowers the size. */
 #include "client/inode/inode_size.h"
 
 #include <assert.h>
@@ -133,6 +135,35 @@ static bool is_readahead(const struct short_read *read)
            read->offset + read->size > roundup(read->end, page_size);
 }
 
+static bool must_refuse_locked(const struct inode_pages *pages,
+                               const struct short_read *read)
+{
+    if (is_readahead(read)) {
+        return pages->kernel_size == UNKNOWN ||
+               is_crossed_locked(pages, read->came_ms);
+    }
+    return read->end == read->offset && (read->offset < pages->refused_from ||
+                                         read->offset >= pages->refused_end);
+}
+
+static void note_refusal_locked(struct inode_pages *pages,
+                                const struct short_read *read)
+{
+    pages->refused_from = pages->refused_end != 0
+                              ? MIN(pages->refused_from, read->offset)
+                              : read->offset;
+    pages->refused_end = MAX(pages->refused_end, read->offset + read->size);
+    pages->refused_ms = clock_mono_ms();
+}
+
+/* The second READ of a page may still be on its way. */
+void inode_size_forget_refusals_locked(struct inode_pages *pages)
+{
+    if (clock_mono_ms() >= pages->refused_ms + TURN_MS) {
+        pages->refused_end = 0;
+    }
+}
+
 static void end_turn_locked(struct inode *inode, bool was_answered)
 {
     struct inode_pages *pages = &inode->pages;
@@ -195,7 +226,8 @@ int inode_size_end_read(struct inode *inode, const struct short_read *read)
         return 0;
     }
     has_turn = await_turn_locked(inode, read);
-    if (is_readahead(read) && is_crossed_locked(pages, read->came_ms)) {
+    if (must_refuse_locked(pages, read)) {
+        note_refusal_locked(pages, read);
         if (has_turn) {
             end_turn_locked(inode, false);
         }

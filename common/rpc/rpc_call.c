@@ -241,7 +241,7 @@ static bool begin_express(struct rpc_queue *queue, struct rpc_call_impl *impl)
 
     if (queue->is_shared || queue->n_express == EXPRESS_CALLS_MAX ||
         impl->relay != NULL || !rpc_peer_is_up(impl->peer) ||
-        is_long_poll(impl->call) ||
+        !impl->exchange.is_prompt ||
         !rpc_link_begin_express(link_of(impl), &impl->exchange)) {
         return false;
     }
@@ -316,6 +316,7 @@ static int try_start(struct rpc_queue *queue,
         .method = impl->relay != NULL ? RPC_FORWARD_METHOD : call->method->path,
         .cq = queue->cq,
         .deadline_ms = extend_deadline(call->deadline_ms, peer),
+        .is_prompt = !is_long_poll(call),
         .start = start_batch
     };
     rc = enter_queue(queue, impl);
@@ -448,7 +449,7 @@ static void note_symptoms(const struct rpc_call_impl *impl, int64_t duration_ns)
     bool is_stuck = duration_ns >= STUCK_NS;
     unsigned symptoms = RPC_SYMPTOM_SLOW;
 
-    if (is_long_poll(impl->call) || (is_broken && !is_stuck)) {
+    if (!impl->exchange.is_prompt || (is_broken && !is_stuck)) {
         symptoms = is_broken ? RPC_SYMPTOM_FAILED : 0;
     } else if (!rpc_status_is_reply(impl->status)) {
         symptoms |=

@@ -15,6 +15,10 @@
  * waited for half of that. It then has as long again to reply. */
 #define PROBE_MS 2000
 
+/* A call that is no long poll, or a busy stream, waits only so long for a
+ * probe. */
+#define HURRIED_PROBE_MS 750
+
 /* Probes are due at multiples of this, so that channels share wake-ups. */
 #define GRID_MS 250
 
@@ -95,6 +99,16 @@ int64_t rpc_channel_add(struct rpc_channel *channel,
     return MIN(exchange->deadline_ms, channel->probe_ms);
 }
 
+int64_t rpc_channel_hurry(struct rpc_channel *channel, int64_t now_ms)
+{
+    if (channel->probe != NULL || channel->probe_ms == INT64_MAX) {
+        return INT64_MAX;
+    }
+    channel->probe_ms =
+        MIN(channel->probe_ms, on_grid(now_ms + HURRIED_PROBE_MS));
+    return channel->probe_ms;
+}
+
 /* Begin a new period of waiting at `ms`, if any exchange is left. */
 static void note_reply(struct rpc_channel *channel, int64_t ms)
 {
@@ -114,7 +128,7 @@ static void return_wire(struct rpc_exchange *exchange, int64_t now_ms)
     struct express_pool *pool = &exchange->channel->express;
     enum express_fault fault = express_wire_fault(exchange->wire);
 
-    if (fault == EXPRESS_CLOSED && exchange->start != NULL &&
+    if (fault == EXPRESS_CLOSED && exchange->is_prompt &&
         now_ms >=
             express_wire_progress_ms(exchange->wire) + EXPRESS_STALL_MS / 2) {
         fault = EXPRESS_STALLED;

@@ -21,6 +21,7 @@ struct rpc_exchange {
     const char *method;        /* static */
     grpc_completion_queue *cq; /* borrowed */
     int64_t deadline_ms;       /* INT64_MAX: none */
+    bool is_prompt;            /* a call that is no long poll */
     /* Start the batch of an exchange that had to wait for a look-up, or has
      * lost its wire. Runs on any thread, with the link's lock held. NULL: the
      * exchange fails instead of waiting. */
@@ -84,6 +85,11 @@ grpc_connectivity_state rpc_channel_state(const struct rpc_channel *channel,
 int64_t rpc_channel_add(struct rpc_channel *channel,
                         struct rpc_exchange *exchange,
                         int64_t now_ms);
+
+/* An exchange on the gRPC connection should make progress soon, so probe
+ * earlier than for a long poll. Returns the time by which rpc_channel_check()
+ * must run. */
+int64_t rpc_channel_hurry(struct rpc_channel *channel, int64_t now_ms);
 
 /* Remove an exchange whose call has ended with `status`. */
 void rpc_channel_remove(struct rpc_exchange *exchange, grpc_status_code status);

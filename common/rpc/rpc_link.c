@@ -247,6 +247,10 @@ int rpc_link_begin(struct rpc_link *link, struct rpc_exchange *exchange)
     if (link->current != NULL) {
         rpc_timer_advance(&link->timer,
                           rpc_channel_add(link->current, exchange, now_ms));
+        if (exchange->is_prompt) {
+            rpc_timer_advance(&link->timer,
+                              rpc_channel_hurry(link->current, now_ms));
+        }
         rc = exchange->call != NULL ? 0 : -EINPROGRESS;
     }
     return rc;
@@ -278,6 +282,13 @@ bool rpc_link_fall_back(struct rpc_link *link, struct rpc_exchange *exchange)
 {
     LOCK_GUARD(&link->lock);
     return rpc_channel_fall_back(exchange);
+}
+
+void rpc_link_hurry(struct rpc_link *link, const struct rpc_exchange *exchange)
+{
+    LOCK_GUARD(&link->lock);
+    rpc_timer_advance(&link->timer,
+                      rpc_channel_hurry(exchange->channel, clock_mono_ms()));
 }
 
 void rpc_link_prepare(struct rpc_link *link)

@@ -73,6 +73,9 @@ MUST_CHECK int rpc_link_begin(struct rpc_link *link,
 bool rpc_link_begin_express(struct rpc_link *link,
                             struct rpc_exchange *exchange);
 
+/* See rpc_channel_hurry(). The exchange is in flight. */
+void rpc_link_hurry(struct rpc_link *link, const struct rpc_exchange *exchange);
+
 /* See rpc_channel_fall_back(). */
 bool rpc_link_fall_back(struct rpc_link *link, struct rpc_exchange *exchange);
 

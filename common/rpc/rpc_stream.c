@@ -45,6 +45,9 @@
 /* How often a frame is continued that a wire has not taken at once. */
 #define FLUSH_MS 1
 
+/* A stream is busy if its frames are no further apart. */
+#define BUSY_MS 200
+
 /* Initial and maximum backoff before reconnecting. */
 #define PAUSE_MS_MIN 50
 #define PAUSE_MS_MAX 1000
@@ -89,6 +92,7 @@ struct rpc_stream {
     enum stream_state state;
     int64_t pause_ms;     /* the next pause */
     int64_t pause_end_ms; /* clock_mono_ms(), in STREAM_PAUSING */
+    int64_t written_ms;   /* the last frame over gRPC */
     bool is_closing;
     bool is_ended; /* `end` has completed: the connection is to be released */
     bool is_write_due; /* a write is in flight */
@@ -117,6 +121,11 @@ struct rpc_stream {
 };
 
 /* ------------------------------------------------------------------ batches */
+
+static struct rpc_link *link_of(const struct rpc_stream *stream)
+{
+    return &stream->config.peer->links[RPC_CONTROL];
+}
 
 static void unref_frame(void *buf)
 {
@@ -182,6 +191,7 @@ static void send_opening(struct rpc_stream *stream)
 
 static void write_frame(struct rpc_stream *stream, struct buf *frame)
 {
+    int64_t now_ms = clock_mono_ms();
     grpc_op op;
 
     stream->sent_size = frame->size;
@@ -191,6 +201,10 @@ static void write_frame(struct rpc_stream *stream, struct buf *frame)
     op.data.send_message.send_message = stream->sent;
     stream->is_write_due = true;
     stream->status.n_sent++;
+    if (now_ms < stream->written_ms + BUSY_MS) {
+        rpc_link_hurry(link_of(stream), &stream->exchange);
+    }
+    stream->written_ms = now_ms;
     start_batch(stream, &op, 1, &stream->write);
 }
 
@@ -245,11 +259,6 @@ static void drop_waiting(struct rpc_stream *stream)
 }
 
 /* -------------------------------------------------------------- connections */
-
-static struct rpc_link *link_of(const struct rpc_stream *stream)
-{
-    return &stream->config.peer->links[RPC_CONTROL];
-}
 
 static void start_pause(struct rpc_stream *stream)
 {

@@ -16,6 +16,8 @@
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/rpc_address.h"
+#include "common/thread/backoff.h"
+#include "ctl/cluster_policy.h"
 #include "ctl/disk/disk_change.h"
 #include "ctl/disk/disk_server.h"
 #include "ctl/host/host_copy.h"
@@ -24,6 +26,10 @@
 #include "ctl/node.h"
 
 #define MAP_TIMEOUT_MS 4000
+
+/* How long a new node may take to join, before it becomes a mirror. */
+#define MIRROR_MS       120000
+#define MIRROR_PAUSE_MS 200
 
 /* This machine and its cluster. */
 struct machine {
@@ -282,6 +288,51 @@ static int add_nodes(const struct machine *machine, struct errmsg *msg)
     return rc;
 }
 
+static bool has_two_nodes(const struct cluster_map *map)
+{
+    return change_check_count_usable(map, 0) > 1;
+}
+
+static bool has_redundant_default(const struct cluster_map *map)
+{
+    return map->policy.m > 0;
+}
+
+static int await_map(struct machine *machine,
+                     bool (*is_met)(const struct cluster_map *map),
+                     struct errmsg *msg)
+{
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + MIRROR_MS, MIRROR_PAUSE_MS);
+
+    while (machine_connect(machine, msg) != 0 || !is_met(machine->map)) {
+        if (backoff_wait(&backoff) != 0) {
+            errmsg_set(msg, "the disk is added, but is no mirror yet: when its "
+                            "node is up, run 'gabion config set policy "
+                            "copies:2' and 'gabion policy / copies:2 -R'");
+            return -ETIMEDOUT;
+        }
+    }
+    return 0;
+}
+
+/* Give all data two copies. */
+static int make_mirror(struct machine *machine, struct errmsg *msg)
+{
+    struct tree_call call = *machine->call;
+    int rc = await_map(machine, has_two_nodes, msg);
+
+    if (rc == 0) {
+        rc = cluster_policy_default_to_mirror(machine->rpc, machine->map, msg);
+    }
+    if (rc == 0) {
+        rc = await_map(machine, has_redundant_default, msg);
+    }
+    call.rpc = machine->rpc;
+    call.map = machine->map;
+    return rc == 0 ? cluster_policy_protect(&call, false, msg) : rc;
+}
+
 /* Add a node for each data directory, in the zone of this host and on its next
  * free port, and start it. Unless `setup` has a metadata directory, the nodes
  * get that of the machine's last node. A command that has failed can be run
@@ -296,6 +347,11 @@ static int disk_add(const struct tree_call *call,
 {
     struct machine machine = { .call = call, .setup = setup };
     struct host_disks *disks = setup->disks;
+    /* A mirror needs the new node to run. */
+    struct disk_change change = { .call = call,
+                                  .kind = host_setup_starts_services(setup)
+                                              ? CHANGE_MIRROR
+                                              : CHANGE_ADD };
     int rc = machine_open(&machine, msg);
 
     if (rc == 0 && disks->metadata == NULL &&
@@ -311,16 +367,16 @@ static int disk_add(const struct tree_call *call,
         rc = machine_connect(&machine, msg);
     }
     if (rc == 0) {
-        struct disk_change change = { .call = call,
-                                      .rpc = machine.rpc,
-                                      .map = machine.map,
-                                      .new = disks->data[0],
-                                      .kind = CHANGE_ADD };
-
+        change.rpc = machine.rpc;
+        change.map = machine.map;
+        change.new = disks->data[0];
         rc = disk_change_check(&change, msg);
     }
     if (rc == 0) {
         rc = add_nodes(&machine, msg);
+    }
+    if (rc == 0 && change.kind == CHANGE_MIRROR) {
+        rc = make_mirror(&machine, msg);
     }
     if (rc == 0) {
         (void)fputs("\nData moves in the background. 'gabion rebalance' waits "
@@ -447,41 +503,63 @@ static int switch_directory(const struct host_setup *setup,
                    : rc;
 }
 
+static int restart_on_old(const struct host_setup *setup,
+                          const struct node_files_conf *conf,
+                          struct errmsg *msg)
+{
+    int rc =
+        host_setup_assign(setup, conf->id, conf->data, conf->metadata, msg);
+
+    return rc == 0 ? host_service_start(conf->id, 1, msg) : rc;
+}
+
+/* The steps after the node's configuration has named the copy. The copy is
+ * released last, so that the command can be repeated until then. */
+static int start_on_copy(struct machine *machine,
+                         uint32_t node,
+                         struct errmsg *msg)
+{
+    const struct host_setup *setup = machine->setup;
+    const char *new = setup->disks->data[0];
+    int rc;
+
+    (void)fprintf(setup->file,
+                  "Node %" PRIu32
+                  " now has all its data in %s. The old disk is no longer\n"
+                  "needed, and the node must not run on it again.\n",
+                  node, new);
+    rc = host_setup_join(setup, node, 1, msg);
+    if (rc == 0 && machine->map == NULL) {
+        rc = machine_connect(machine, msg);
+    }
+    if (rc == 0) {
+        rc = node_measure_again(machine->rpc, machine->map, node, msg);
+    }
+    return rc == 0 ? host_copy_release(new, msg) : rc;
+}
+
 /* Complete the copy. After a failure, the node runs on its old disk again. */
-static int hand_over(const struct machine *machine,
+static int hand_over(struct machine *machine,
                      const struct node_files_conf *conf,
                      struct errmsg *msg)
 {
     const struct host_setup *setup = machine->setup;
-    const char *new = setup->disks->data[0];
-    struct errmsg ignored;
+    struct errmsg why = { "" };
     int rc = host_service_stop(conf->id, msg);
 
     if (rc == 0) {
-        rc = host_copy_finish(conf->data, new, msg);
+        rc = host_copy_finish(conf->data, setup->disks->data[0], msg);
     }
     if (rc == 0) {
         rc = switch_directory(setup, conf, msg);
     }
     if (rc != 0) {
-        return host_setup_assign(setup, conf->id, conf->data, conf->metadata,
-                                 &ignored) == 0 &&
-                       host_service_start(conf->id, 1, &ignored) == 0
-                   ? rc
-                   : -EIO;
+        return restart_on_old(setup, conf, &why) == 0 ? rc : -EIO;
     }
-    rc = host_copy_release(new, msg);
-    if (rc == 0) {
-        (void)fprintf(setup->file,
-                      "Node %" PRIu32
-                      " now has all its data in %s. The old disk is no longer\n"
-                      "needed, and the node must not run on it again.\n",
-                      conf->id, new);
-        rc = host_setup_join(setup, conf->id, 1, msg);
+    if (host_copy_disown(conf->data, &why) != 0) {
+        (void)fprintf(stderr, "gabion: warning: %s\n", why.text);
     }
-    return rc == 0
-               ? node_measure_again(machine->rpc, machine->map, conf->id, msg)
-               : rc;
+    return start_on_copy(machine, conf->id, msg);
 }
 
 static int rebuild(const struct machine *machine,
@@ -515,6 +593,13 @@ static int replace(struct machine *machine,
                                   .node = conf->id };
     int rc = check_new(machine, conf, msg);
 
+    /* An interrupted command has stopped the node. If its disk has failed
+     * since, the check finds it down. */
+    if (rc == 0 && host_setup_starts_services(setup) &&
+        host_copy_exists(setup->disks->data[0]) &&
+        host_copy_is_stopped(conf->data)) {
+        (void)!restart_on_old(setup, conf, &(struct errmsg){ "" });
+    }
     if (rc == 0) {
         rc = machine_connect(machine, msg);
     }
@@ -540,6 +625,22 @@ static int replace(struct machine *machine,
                                       : rebuild(machine, conf, msg);
 }
 
+/* The node that an interrupted command has already switched to the copy, or
+ * NULL. */
+static const struct node_files_conf *find_switched(
+    const struct machine *machine)
+{
+    const struct host_disks *disks = machine->setup->disks;
+
+    for (size_t i = 0; i < machine->nodes.n && disks->n > 0; i++) {
+        if (names_node(disks->data[0], &machine->nodes.confs[i]) &&
+            host_copy_exists(disks->data[0])) {
+            return &machine->nodes.confs[i];
+        }
+    }
+    return NULL;
+}
+
 /* Restart a node on a copy of its directory or, if it is down, on an empty one,
  * which the cluster fills. The first operand is the node's id or its data
  * directory. The new directory is the one in `setup`, or the same path if
@@ -553,11 +654,13 @@ static int disk_replace(const struct tree_call *call,
 {
     struct machine machine = { .call = call, .setup = setup };
     int rc = machine_open(&machine, msg);
+    const struct node_files_conf *conf =
+        rc == 0 ? find_switched(&machine) : NULL;
 
-    if (rc == 0) {
-        const struct node_files_conf *conf =
-            find_old(&machine, call->operands[0], msg);
-
+    if (conf != NULL) {
+        rc = start_on_copy(&machine, conf->id, msg);
+    } else if (rc == 0) {
+        conf = find_old(&machine, call->operands[0], msg);
         rc = conf != NULL ? replace(&machine, conf, msg) : -ENOENT;
     }
     machine_close(&machine);
@@ -620,7 +723,7 @@ static const char help[] =
     "  add      make a node for each empty directory, in the zone of this host and on\n"
     "           its next free port, and start it. The node with authority.pem must\n"
     "           be up. Data then moves to the disk, in proportion to its size. The\n"
-    "           second disk of a gabion server becomes a mirror of the first\n"
+    "           second disk of a cluster becomes a mirror of the first\n"
     "  replace  restart the node ID, or the one whose data directory is OLD, on the\n"
     "           empty directory NEW, by default the same path. A disk that works is\n"
     "           copied first, and serves meanwhile. Otherwise the cluster rebuilds\n"

@@ -1,18 +1,24 @@
 #include "ctl/disk/disk_change.h"
 
 #include <errno.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
 
 #include "ctl/host/host_copy.h"
 
-/* 0: not known */
-static uint64_t measure(const char *path)
+/* The room for a node on the new disk; 0: not known. An earlier copy there is
+ * going to be discarded, and is taken to be all that the disk has. */
+static uint64_t measure(const struct disk_change *change)
 {
     struct statvfs space;
 
-    return path != NULL && statvfs(path, &space) == 0
-               ? (uint64_t)space.f_blocks * space.f_frsize
-               : 0;
+    if (change->new == NULL || statvfs(change->new, &space) != 0) {
+        return 0;
+    }
+    if (change->copy != NULL && host_copy_exists(change->copy)) {
+        return (uint64_t)space.f_blocks * space.f_frsize;
+    }
+    return MAX((uint64_t)space.f_bavail * space.f_frsize, 1);
 }
 
 static bool can_copy(const struct disk_change *change,
@@ -20,10 +26,19 @@ static bool can_copy(const struct disk_change *change,
 {
     const struct node_status *node = status_node(status, change->node);
 
-    return change->old != NULL && !tree_call_has(change->call, "rebuild") &&
-           node->up && !node->is_new &&
-           (host_copy_exists(change->copy) ||
-            host_copy_fits(change->new, node->used));
+    if (change->old == NULL || tree_call_has(change->call, "rebuild") ||
+        !node->up || node->is_new) {
+        return false;
+    }
+    if (!host_copy_exists(change->copy) &&
+        !host_copy_fits(change->new, node->used)) {
+        (void)fprintf(
+            stderr,
+            "gabion: note: %s has too little room for a copy of the old disk\n",
+            change->new);
+        return false;
+    }
+    return true;
 }
 
 static bool can_mirror(const struct disk_change *change,
@@ -33,7 +48,7 @@ static bool can_mirror(const struct disk_change *change,
         !change_check_is_single(status->map)) {
         return false;
     }
-    if (measure(change->new) != 0 &&
+    if (measure(change) != 0 &&
         !host_copy_fits(change->new, status->nodes[0].used)) {
         (void)fprintf(stderr,
                       "gabion: note: %s is too small for a copy of all data\n",
@@ -60,7 +75,7 @@ static int check(struct disk_change *change, bool may_copy, struct errmsg *msg)
     }
     rc = change_check_run(
         &status,
-        &(struct change){ change->kind, change->node, measure(change->new) },
+        &(struct change){ change->kind, change->node, measure(change) },
         tree_call_has(call, "yes") || tree_call_has(call, "space"), call->file,
         msg);
     status_clear(&status);
@@ -86,7 +101,8 @@ int disk_change_check(struct disk_change *change, struct errmsg *msg)
                       "rebuilt: %s\n",
                       msg->text);
         change->kind = CHANGE_REBUILD;
-        rc = check(change, false, msg);
+        rc = host_copy_discard(change->copy, msg);
+        rc = rc == 0 ? check(change, false, msg) : rc;
     }
     return rc == 0 && change->copy != NULL
                ? host_copy_discard(change->copy, msg)

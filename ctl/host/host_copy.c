@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -512,4 +513,34 @@ int host_copy_discard(const char *to, struct errmsg *msg)
     }
     arena_close(&arena);
     return rc == 0 ? host_copy_release(to, msg) : rc;
+}
+
+bool host_copy_is_stopped(const char *from)
+{
+    char path[NODE_FILES_PATH_SIZE];
+    int lock = node_files_path(from, "lock", path, NULL) == 0
+                   ? open(path, O_RDONLY | O_CLOEXEC)
+                   : -1;
+    bool is_free = lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) == 0;
+
+    if (lock >= 0) {
+        (void)close(lock);
+    }
+    return is_free && has_file(from, "superblock");
+}
+
+int host_copy_disown(const char *from, struct errmsg *msg)
+{
+    char old[NODE_FILES_PATH_SIZE];
+    char new[NODE_FILES_PATH_SIZE];
+    int rc = node_files_path(from, "superblock", old, msg);
+
+    if (rc == 0) {
+        rc = node_files_path(from, "superblock.replaced", new, msg);
+    }
+    return rc == 0
+               ? fail_to(from,
+                         rename(old, new) == 0 ? fd_sync_parent(old) : -errno,
+                         msg)
+               : rc;
 }

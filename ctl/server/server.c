@@ -27,9 +27,10 @@ struct server {
     struct server_https https;
     struct server_pair pair;
     struct server_chores chores;
-    int control;       /* owned: see host_control.h; or negative */
-    bool has_terminal; /* whose hangup ends the server */
-    int64_t late_ms;   /* when the start is late; INT64_MAX: it is over */
+    int control;        /* owned: see host_control.h; or negative */
+    bool has_terminal;  /* whose hangup ends the server */
+    int64_t late_ms;    /* when the start is late; INT64_MAX: it is over */
+    unsigned n_changes; /* of the nodes, at the last search for removed ones */
 };
 
 /* ------------------------------------------------------------------ events */
@@ -100,6 +101,11 @@ static int step(struct server *server)
         end_start(server);
     }
     handle_request(server);
+    if (server->late_ms == INT64_MAX &&
+        server->n_changes != server->nodes.n_changes) {
+        server_changes_follow_removals(&server->nodes);
+        server->n_changes = server->nodes.n_changes;
+    }
     server_pair_follow(&server->pair, &server->nodes);
     server_chores_follow(&server->chores, &server->nodes);
     return 0;
@@ -177,18 +183,7 @@ static int finish(struct server *server, struct errmsg *msg)
     struct server_task task = { .kind = TASK_FINISH, .deadline_ms = INT64_MAX };
     int rc = server_nodes_run_task(nodes, &task, step_starting, server, msg);
 
-    for (size_t i = 0; i < task.n_removed; i++) {
-        struct server_disk *disk =
-            server_disks_find(&nodes->disks, task.removed[i]);
-
-        if (disk != NULL) {
-            (void)fprintf(stderr, "note: %s is no longer part of the cluster\n",
-                          disk->path);
-            server_nodes_stop(nodes, disk);
-            disk->is_refused = true;
-        }
-        server_state_forget_node(&nodes->disks, task.removed[i]);
-    }
+    server_changes_drop_removed(nodes, &task);
     return rc;
 }
 

@@ -251,12 +251,22 @@ static int add(struct server_nodes *nodes,
         plan.kind = mirrors ? TASK_MIRROR : TASK_AWAIT;
         rc = run_task(nodes, &plan, msg);
     }
-    if (rc == 0) {
-        errmsg_set(msg, "%s is now node %" PRIu32 ". %s", new->path, plan.node,
-                   mirrors ? "Both disks get a copy of all data, and the "
-                             "server survives the loss of "
-                             "either once 'gabion status' is healthy."
-                           : "'gabion repair' waits until it has its data.");
+    if (rc == 0 && mirrors) {
+        errmsg_set(
+            msg,
+            "%s is now node %" PRIu32 ". Both disks get a copy of all data%s, "
+            "and the server survives the loss of "
+            "either once 'gabion status' is healthy. Let mounts name its port "
+            "%u too.",
+            new->path, plan.node,
+            plan.has_snapshots ? " except what only the present snapshots keep"
+                               : "",
+            plan.port);
+    } else if (rc == 0) {
+        errmsg_set(msg,
+                   "%s is now node %" PRIu32
+                   ". 'gabion repair' waits until it has its data.",
+                   new->path, plan.node);
     }
     return rc;
 }
@@ -389,7 +399,8 @@ static int replace(struct server_nodes *nodes,
                   host_copy_exists(server_successor_copy(disks, new));
     struct server_task plan = { .kind = TASK_GIVE_UP,
                                 .node = node,
-                                .keeps_blocks = copies };
+                                .keeps_blocks = copies,
+                                .is_copied = copies };
     int rc = run_task(nodes, &plan, msg);
 
     if (rc == 0) {
@@ -406,6 +417,35 @@ static int replace(struct server_nodes *nodes,
                    : "'gabion repair' waits until it has its data.");
     }
     return rc;
+}
+
+void server_changes_drop_removed(struct server_nodes *nodes,
+                                 const struct server_task *task)
+{
+    for (size_t i = 0; i < task->n_removed; i++) {
+        struct server_disk *disk =
+            server_disks_find(&nodes->disks, task->removed[i]);
+
+        if (disk != NULL) {
+            (void)fprintf(stderr, "note: %s is no longer part of the cluster\n",
+                          disk->path);
+            server_nodes_stop(nodes, disk);
+            disk->is_refused = true;
+        }
+        server_state_forget_node(&nodes->disks, task->removed[i]);
+    }
+}
+
+/* One attempt, because the next change brings another. */
+void server_changes_follow_removals(struct server_nodes *nodes)
+{
+    struct server_task task = { .kind = TASK_FIND_REMOVED };
+
+    if (nodes->disks.record->n_disks > 2 && !server_nodes_have_failed(nodes) &&
+        server_nodes_run_task(nodes, &task, step, NULL,
+                              &(struct errmsg){ "" }) == 0) {
+        server_changes_drop_removed(nodes, &task);
+    }
 }
 
 int server_changes_continue_alone(struct server_nodes *nodes,
@@ -475,6 +515,7 @@ int server_changes_apply(struct server_nodes *nodes,
     if (server_successor_resume(&nodes->disks) != NULL) {
         server_nodes_retry(nodes);
     }
+    server_changes_follow_removals(nodes);
     rc = interpret(&nodes->disks, request, &plan.node, &path, msg);
     if (rc == 0 && path == NULL) {
         rc = run_task(nodes, &plan, msg);

@@ -25,3 +25,12 @@ MUST_CHECK int server_changes_apply_options(struct server_nodes *nodes,
  * the command */
 MUST_CHECK int server_changes_continue_alone(struct server_nodes *nodes,
                                              struct errmsg *msg);
+
+/* Stop the nodes that `task` has found to be removed, and forget their disks.
+ */
+void server_changes_drop_removed(struct server_nodes *nodes,
+                                 const struct server_task *task);
+
+/* Do so for those that were removed while the server ran. They would otherwise
+ * keep the last two disks from acting as a pair. */
+void server_changes_follow_removals(struct server_nodes *nodes);

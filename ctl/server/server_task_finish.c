@@ -104,9 +104,25 @@ static int set_up_access(struct task *task, struct errmsg *msg)
                                                        : rc;
 }
 
-static void report_disks(struct task *task)
+int task_find_removed(struct task *task, struct errmsg *msg)
 {
     const struct local_server *record = task->disks->record;
+    const struct cluster_map *map = task->call.map;
+
+    (void)msg;
+    assert(task->shared->n_removed == 0); /* all of the record then fits */
+    for (size_t i = 0; i < record->n_disks; i++) {
+        uint32_t node = record->disks[i].node;
+
+        if (node <= map->last_node && cluster_map_node(map, node) == NULL) {
+            task->shared->removed[task->shared->n_removed++] = node;
+        }
+    }
+    return 0;
+}
+
+static void report_disks(struct task *task)
+{
     const struct cluster_map *map = task->call.map;
 
     for (size_t i = 0; i < map->n_nodes; i++) {
@@ -116,14 +132,7 @@ static void report_disks(struct task *task)
                           map->nodes[i].id);
         }
     }
-    assert(task->shared->n_removed == 0); /* all of the record then fits */
-    for (size_t i = 0; i < record->n_disks; i++) {
-        uint32_t node = record->disks[i].node;
-
-        if (node <= map->last_node && cluster_map_node(map, node) == NULL) {
-            task->shared->removed[task->shared->n_removed++] = node;
-        }
-    }
+    (void)task_find_removed(task, NULL);
 }
 
 /* A goal that the disks cannot meet must not keep existing data offline. */

@@ -5,9 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/admin/map_change.h"
 #include "cli/node_files.h"
-#include "common/object/policy.h"
 #include "ctl/cluster_policy.h"
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
@@ -69,19 +67,13 @@ static bool has_redundant_default(const struct task *task, bool is_patient)
 int task_make_mirror(struct task *task, struct errmsg *msg)
 {
     const char *wish = find_mirror_wish(task->disks);
-    Gabion__SetSetting policy = GABION__SET_SETTING__INIT;
     struct stat status;
-    int rc = 0;
+    int rc;
 
     if (wish == NULL || (stat(wish, &status) == 0 && status.st_size > 0)) {
         return 0;
     }
-    policy.setting = GABION__SETTING__SETTING_POLICY;
-    policy.value = policy_pack(1, 1);
-    if (task->call.map->policy.m == 0) {
-        rc = ADMINISTER(task->call.rpc, task->call.map, msg, SETTING,
-                        .setting = &policy);
-    }
+    rc = cluster_policy_default_to_mirror(task->call.rpc, task->call.map, msg);
     if (rc == 0) {
         rc = task_await(task, has_redundant_default, msg);
     }

@@ -151,11 +151,18 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
     shared->is_working = is_up && !status_disks_blocks_pair(status, state);
     shared->survivor = is_pair(task) ? find_partner(task, node->id) : 0;
     shared->has_taken_over = !is_up && has_one_voter(task);
-    if ((is_pair(task) && shared->survivor == 0) ||
-        (is_up && !shared->keeps_blocks &&
-         change_check_foresee(status, &(struct change){ .kind = CHANGE_REBUILD,
-                                                        .node = node->id })
-             .loses_data)) {
+    if (is_pair(task) && shared->survivor == 0 && !shared->is_copied) {
+        errmsg_set(msg,
+                   "the cluster cannot do without the disk of node %" PRIu32
+                   ", because the other one is missing: bring that back, or "
+                   "replace it first",
+                   node->id);
+        return -EBUSY;
+    }
+    if (is_up && !shared->keeps_blocks &&
+        change_check_foresee(status, &(struct change){ .kind = CHANGE_REBUILD,
+                                                       .node = node->id })
+            .loses_data) {
         errmsg_set(msg,
                    "the cluster cannot do without the disk of node %" PRIu32
                    " now: wait for 'gabion repair', or add the new disk and "
@@ -287,6 +294,7 @@ static int add_node(struct task *task, struct errmsg *msg)
     int rc;
 
     shared->is_single = change_check_is_single(map);
+    shared->has_snapshots = change_check_has_snapshots(&task->status);
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
         uint16_t used = rpc_address_port(node->address);
@@ -351,6 +359,7 @@ static int run_on_cluster(struct server_disks *disks,
     } kinds[] = {
         [TASK_AWAIT] = { task_is_serving, NULL },
         [TASK_FINISH] = { task_is_serving, task_finish },
+        [TASK_FIND_REMOVED] = { task_has_map, task_find_removed },
         [TASK_ADD] = { task_is_serving, add_node },
         [TASK_GIVE_UP] = { can_decide, give_up_disk },
         [TASK_FIND_PARTNER] = { task_has_map, find_lost_partner },

@@ -14,6 +14,8 @@ enum server_task_kind {
      * cluster has never had an S3 user. Then apply --nines, and print the
      * durability. */
     TASK_FINISH,
+    /* Only find the nodes that have been removed. */
+    TASK_FIND_REMOVED,
     /* Find or add a node for a new disk. */
     TASK_ADD,
     /* Check that the disk of `node` can be given up. If that is 0, it is the
@@ -43,6 +45,7 @@ struct server_task {
     enum server_task_kind kind;
     uint32_t node;       /* also a result */
     bool keeps_blocks;   /* TASK_GIVE_UP: it is detached, or copied */
+    bool is_copied;      /* likewise, only the latter */
     size_t successor;    /* the index of a disk */
     int64_t deadline_ms; /* for waiting; INT64_MAX: none */
 
@@ -53,9 +56,11 @@ struct server_task {
     uint32_t survivor;   /* the other node of a pair; 0: none */
     bool has_taken_over; /* the survivor is the only voter of all shards */
     bool is_single;      /* TASK_ADD: see change_check_is_single() */
+    bool has_snapshots;  /* TASK_ADD */
     /* TASK_DECLARE_DEAD: the blocks are checked; some are only on `node` */
     bool is_checked, lacks_data;
-    /* TASK_FINISH: nodes in the machine's record that have left the cluster */
+    /* TASK_FINISH, TASK_FIND_REMOVED: nodes in the machine's record that have
+     * left the cluster */
     uint32_t removed[LOCAL_SERVER_DISKS_MAX];
     size_t n_removed;
 };

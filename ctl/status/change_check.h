@@ -18,7 +18,7 @@ enum change_kind {
 struct change {
     enum change_kind kind;
     uint32_t node;     /* 0 for a new one */
-    uint64_t new_size; /* of the new disk, in bytes; 0: not known */
+    uint64_t new_size; /* free on the new disk, in bytes; 0: not known */
 };
 
 /* Numbers of failures that cost no data. */
@@ -35,6 +35,9 @@ struct change_outlook change_check_foresee(const struct cluster_status *status,
 
 /* Whether some data is, or may be, only on disks that are down. */
 bool change_check_lacks_data(const struct cluster_status *status);
+
+/* Whether there are snapshots, whose old data keeps its coding. */
+bool change_check_has_snapshots(const struct cluster_status *status);
 
 /* Whether the cluster is one disk, whose default policy has no redundancy. */
 bool change_check_is_single(const struct cluster_map *map);

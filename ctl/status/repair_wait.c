@@ -13,6 +13,9 @@
 #include "common/terminal/progress.h"
 #include "ctl/status/status.h"
 
+/* A conversion that has not advanced for this long is not waited for. */
+#define CONVERSION_MS 15000
+
 #define STATS_TIMEOUT_MS 3000
 #define POLL_NS          500000000
 
@@ -29,6 +32,10 @@ struct waiter {
     struct progress progress;
     struct pass_request requests[SHARDS_MAX];
     uint64_t n_peak; /* most objects to repair since the repair last waited */
+    /* The fewest files to rewrite so far, and when rewriting last advanced; 0:
+     * no conversion has been seen. */
+    uint64_t n_rewrite;
+    int64_t advanced_ms;
 };
 
 /* ------------------------------------------------------------------- passes */
@@ -175,6 +182,8 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
                    joining->id);
     } else if (awaits_replica(status)) {
         errmsg_set(&words, "waiting for metadata replicas");
+    } else if (waiter->advanced_ms != 0) {
+        errmsg_set(&words, "converting files to their policy");
     } else {
         errmsg_set(&words, "checking block locations");
     }
@@ -216,6 +225,23 @@ static enum repair_wait_result conclude(
     return REPAIR_WAIT_REDUCED;
 }
 
+/* Whether files with too little redundancy are being converted, as after a disk
+ * has become a mirror. Other files stay in the same queue until they are idle.
+ */
+static bool awaits_conversion(struct waiter *waiter,
+                              const struct repair_status *repair)
+{
+    if (repair->outdated_policy == 0 || repair->n_rewrite == 0) {
+        return false;
+    }
+    if (waiter->advanced_ms == 0 || repair->n_rewrite < waiter->n_rewrite ||
+        repair->rewrite_bytes_per_s > 0) {
+        waiter->n_rewrite = repair->n_rewrite;
+        waiter->advanced_ms = clock_mono_ms();
+    }
+    return clock_mono_ms() < waiter->advanced_ms + CONVERSION_MS;
+}
+
 /* Check the state once. Errors: -EAGAIN repair is not finished; those of
  * status_collect() */
 static int poll_once(struct waiter *waiter,
@@ -238,7 +264,9 @@ static int poll_once(struct waiter *waiter,
         request_pass(waiter, &status.shards[i]);
     }
     if (is_finished(waiter, &status, options->now) &&
-        !awaits_replica(&status)) {
+        !awaits_replica(&status) &&
+        !(options->needs_redundancy &&
+          awaits_conversion(waiter, &status.repair))) {
         progress_clear(&waiter->progress);
         print(&status, options->json, file);
         *ret_result = conclude(&status, options, msg);

@@ -84,8 +84,7 @@ static void check_coding(const struct cluster_status *status,
         policy_print_full(status->repair.outdated_policy, policy);
         errmsg_set(&warning,
                    "some files are stored as %s, which is weaker than their "
-                   "policy: 'gabion policy DIR POLICY -R' has them converted "
-                   "after rewrite_after",
+                   "policy: 'gabion policy DIR POLICY -R' has them converted",
                    policy);
         report(warning.text, context);
     }

@@ -36,7 +36,7 @@ mount_tests = {
     'trouble': 20, 'damaged_backup': 30, 'snapshot_storage': 40, 'handover_outage': 30,
     'open_files': 30, 'units': 30,
     'backup_jobs': 15, 'respawn': 60, 'respawn_damage': 30, 'respawn_alone': 30, 'way_back': 25, 'older_logs': 25, 'nines': 25,
-    'one_connection': 40, 'server_changes': 50, 'server_disks': 90, 'tier_pressure': 80,
+    'one_connection': 40, 'service_disks': 20, 'server_changes': 50, 'server_disks': 90, 'tier_pressure': 80,
   },
   # CI has no time for these.
   'long': {'rollback_full': 180, 'undo_model': 90},

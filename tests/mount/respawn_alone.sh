@@ -113,6 +113,24 @@ wait "$program"
 sync "$mnt/home"
 gabion trash restore /home/tree >/dev/null
 [ "$(find "$other/home/tree" -type f | wc -l)" = 3 ] || fail "only a part of the tree is back"
+
+echo "a read beyond a cut that waits during a crash gets no zeros"
+for _ in 1 2 3; do
+    n=$(n_served)
+    python3 - "$mnt/cut" "$other/cut" "$(cat "$pid_file")" <<'PROGRAM' || fail "a read has returned bytes beyond the end"
+import os, signal, sys, threading
+here, there, pid = sys.argv[1], sys.argv[2], int(sys.argv[3])
+with open(there, "wb") as file:
+    file.write(b"x" * 200000)
+fd = os.open(here, os.O_RDONLY)
+os.pread(fd, 1, 0)
+os.truncate(there, 100)
+os.kill(pid, signal.SIGSTOP)
+threading.Timer(0.1, os.kill, (pid, signal.SIGKILL)).start()
+assert os.sendfile(os.pipe()[1], fd, 135168, 500) == 0
+PROGRAM
+    wait_until 60 has_served "$n" || fail "no successor serves"
+done
 cluster umount "$mnt"
 
 echo "the caches fit a control group"

@@ -22,14 +22,14 @@ pull() {
 new_disk a 400M
 start a --dashboard no
 { head -c 500K /dev/urandom && printf THE-MIDDLE && head -c 500K /dev/urandom; } >"$work/cat"
-gabion config set rewrite_after 1s >/dev/null
 s3 photos -X PUT
 s3 photos/cat -T "$work/cat"
 
 echo "a second disk is a mirror, also of the old files"
 new_disk b 400M
 says 'and after it 1 disk' disk add b
-wait_until 120 status_has 'either node may fail' || fail "no mirror: $(gabion status)"
+says 'blocks' repair
+status_has 'either node may fail' || fail "no mirror: $(gabion status)"
 stop
 
 echo "a working disk is copied, although the other has a damaged block"
@@ -38,6 +38,11 @@ printf x | dd of="$file" bs=1 seek="$(grep -abo THE-MIDDLE "$file" | cut -d: -f1
 start a b --dashboard no
 await_health
 new_disk c 800M
+mkdir c/small
+fallocate -l $(($(df --output=avail -B1 c | tail -n 1) - (1 << 20))) c/other
+! gabion disk replace a c/small >"$work/said" 2>&1 && grep -q 'too small' "$work/said" ||
+    fail "a full disk is accepted: $(cat "$work/said")"
+rm -r c/other c/small
 weight=$(gabion node list --json | jq '.nodes[0].weight')
 says 'During the change 1 disk may fail' disk replace a c
 unplug a
@@ -54,12 +59,11 @@ gabion disk add d >/dev/null
 await_status 'code == 0 and all(len(shard["replicas"]) == 3 for shard in s["shards"])'
 says 'and after it 1 disk' node drain 2
 wait_until 120 gabion node remove 2 >/dev/null 2>&1 || fail "the node does not become empty: $(gabion status)"
-stop
-start c d --dashboard no
 wait_until 120 status_has 'either node may fail' || fail "no mirror: $(gabion status)"
 
 echo "the disk with the only copies fails while the other catches up"
 pull d
+wait_until 60 is_logged 'b is no longer part' || fail "the removed node still runs"
 head -c 40M /dev/urandom >"$work/film"
 s3 photos/film -T "$work/film" --retry 5
 gabion config set repair_limit 1M >/dev/null
@@ -97,5 +101,16 @@ has_object || fail "the files cannot be read"
 wait_until 120 status_has 'No space left on device' || fail "status hides the reason: $(gabion status)"
 rm d/backup
 await_health
+
+echo "the last working disk is replaced while the other is missing"
+pull d
+has_dead_node() {
+    gabion node list | contains -w dead
+}
+wait_until 120 has_dead_node 2>/dev/null || fail "the server does not continue alone"
+says 'It has all data of the old disk' disk replace c e
+plug d
+await_health
+has_object || fail "the files are lost"
 stop
 loads=()

@@ -1,6 +1,7 @@
 #include "storaged/meta/jobs/rewriter.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -60,6 +61,7 @@ struct rewriter {
     struct cluster_map *map;   /* counted: see refresh_map() */
     struct rewrite_plan *plan; /* owned: while a step runs */
     int64_t scanned_ms;        /* end of the last scan for files */
+    atomic_bool is_urged;      /* the next scan does not wait for its time */
     /* Of this scan, by rewrite_plan_is_unused(): rewrite_plan_small_files() */
     uint64_t last_small[2];
     struct sparse_objects sparse;
@@ -497,7 +499,8 @@ static int work(struct rewriter *rewriter)
     int rc = after_ms > 0 ? empty_objects(rewriter, quiet_ms) : 0;
     int pack_rc;
 
-    if (rc != 0 || clock_mono_ms() < rewriter->scanned_ms + quiet_ms) {
+    if (rc != 0 || (!atomic_exchange(&rewriter->is_urged, false) &&
+                    clock_mono_ms() < rewriter->scanned_ms + quiet_ms)) {
         return rc;
     }
     rc = rewrite_files(rewriter);
@@ -635,6 +638,11 @@ static const struct shard_job_type packer_job = { .name = "packer",
 void rewriter_wake(struct rewriter *rewriter)
 {
     worker_wake(&rewriter->job.worker);
+}
+
+void rewriter_urge(struct rewriter *rewriter)
+{
+    rewriter->is_urged = true;
 }
 
 uint64_t rewriter_get_rate(struct rewriter *rewriter)

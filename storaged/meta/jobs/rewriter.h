@@ -35,6 +35,10 @@ extern const struct shard_job_type rewriter_job;
 /* Signal that this replica is the leader. Cheap; any thread. */
 void rewriter_wake(struct rewriter *rewriter);
 
+/* A policy has changed, so scan for files to convert within seconds. Any
+ * thread. */
+void rewriter_urge(struct rewriter *rewriter);
+
 /* Serve a PackFileRequest, and consume `rpc`. Does not block. */
 void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc);
 

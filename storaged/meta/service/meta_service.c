@@ -69,6 +69,7 @@ static void after_take_digest(struct meta_service *service,
 static void after_set_attr(struct meta_service *service, const Gabion__Op *op)
 {
     if ((op->set_attr->valid & SET_ATTR_POLICY) != 0) {
+        rewriter_urge(service->rewriter);
         coding_search_restart(service->codings);
     }
 }
