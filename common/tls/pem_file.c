@@ -144,25 +144,6 @@ static int write_text(int fd, const char *text)
     return rc == 0 && fsync(fd) != 0 ? -errno : rc;
 }
 
-/* Create a file that does not exist yet. */
-static int write_new(const char *path, const char *text)
-{
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    int rc;
-
-    if (fd < 0) {
-        return -errno;
-    }
-    rc = write_text(fd, text);
-    if (close(fd) != 0 && rc == 0) {
-        rc = -errno;
-    }
-    if (rc != 0) {
-        (void)unlink(path);
-    }
-    return rc;
-}
-
 /* Give `draft` the owner and mode of `path`, if that exists. */
 static int keep_owner(const char *path, const char *draft)
 {
@@ -205,15 +186,27 @@ static int open_draft(const char *draft, int *ret_fd)
     }
 }
 
-static int replace_by(const char *path, const char *draft, const char *text)
+/* Even a new file gets its name last, or a start after a crash would accept one
+ * that is not durable. */
+static int write_through(const char *path,
+                         const char *draft,
+                         const char *text,
+                         bool replaces)
 {
+    struct stat old;
     int fd = -1;
     int rc = open_draft(draft, &fd);
 
     if (rc != 0) {
         return rc;
     }
-    rc = ftruncate(fd, 0) == 0 ? write_text(fd, text) : -errno;
+    if (!replaces && lstat(path, &old) == 0) {
+        rc = -EEXIST;
+    } else {
+        rc = ftruncate(fd, 0) == 0 && fchmod(fd, 0600) == 0
+                 ? write_text(fd, text)
+                 : -errno;
+    }
     if (rc == 0) {
         rc = keep_owner(path, draft);
     }
@@ -227,7 +220,7 @@ static int replace_by(const char *path, const char *draft, const char *text)
     return rc;
 }
 
-static int replace(const char *path, const char *text)
+int pem_file_write(const char *path, const char *text, bool replaces)
 {
     char *draft;
     int rc;
@@ -235,15 +228,8 @@ static int replace(const char *path, const char *text)
     if (asprintf(&draft, "%s.new", path) < 0) {
         return -ENOMEM;
     }
-    rc = replace_by(path, draft, text);
+    rc = write_through(path, draft, text, replaces);
     free(draft);
-    return rc;
-}
-
-int pem_file_write(const char *path, const char *text, bool replaces)
-{
-    int rc = replaces ? replace(path, text) : write_new(path, text);
-
     return rc == 0 ? fd_sync_parent(path) : rc;
 }
 

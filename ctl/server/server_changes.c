@@ -429,8 +429,8 @@ void server_changes_drop_removed(struct server_nodes *nodes,
         if (disk != NULL) {
             (void)fprintf(stderr, "note: %s is no longer part of the cluster\n",
                           disk->path);
+            nodes->list[disk - nodes->disks.list].removed_node = disk->node;
             server_nodes_stop(nodes, disk);
-            disk->is_refused = true;
         }
         server_state_forget_node(&nodes->disks, task->removed[i]);
     }

@@ -73,7 +73,8 @@ const char *server_disks_list_seeds(struct server_disks *disks, size_t n_max)
     for (size_t i = 0; i < disks->n && n_max > 0; i++) {
         const char *address = disks->list[i].address;
 
-        if (disks->list[i].state == DISK_ACTIVE) {
+        if (disks->list[i].state == DISK_ACTIVE ||
+            disks->list[i].state == DISK_SUSPECT) {
             list = list == NULL
                        ? address
                        : arena_printf(&disks->arena, "%s,%s", list, address);

@@ -134,7 +134,8 @@ void server_disks_leave_out(struct server_disks *disks,
 struct server_disk *server_disks_find(struct server_disks *disks,
                                       uint32_t node);
 
-/* The addresses of up to `n_max` ACTIVE nodes, with commas; NULL: none. */
+/* The addresses of up to `n_max` nodes that run or restart, with commas; NULL:
+ * none. */
 const char *server_disks_list_seeds(struct server_disks *disks, size_t n_max);
 
 /* host_container_check() for the disks, --dir and --metadata. */

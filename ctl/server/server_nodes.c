@@ -125,6 +125,7 @@ static int run_probe(const struct child *child)
     uint32_t node;
 
     if (server_files_read_node(disk->path, &node, NULL) != 0 || node == 0 ||
+        node == probed->removed_node ||
         (disk->node != 0 && disk->node != node) ||
         server_files_check_data(disk->path, node, NULL) != 0) {
         return EXIT_FAILURE;

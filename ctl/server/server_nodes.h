@@ -12,6 +12,7 @@ struct server_node {
     struct server_disk *disk;   /* borrowed */
     struct child daemon, probe; /* zeroed while they are not added */
     int64_t probe_ms;           /* when the next probe is due */
+    uint32_t removed_node;      /* which the disk may still have; 0: none */
     bool has_failed;            /* the disk, since its node last ran */
     bool is_explained;          /* `reason` has been recorded */
     struct errmsg reason;       /* why it is out; "": it is not, or unknown */

@@ -159,9 +159,6 @@ static bool reconcile_shard(struct replica_manager *manager,
         config->destroy(config->context, shard->id);
     }
     if (wanted != 0 && !config->has(config->context, shard->id)) {
-        log_info("creating a replica that is newly assigned to this node "
-                 "shard=%" PRIu32 " replica=%016" PRIx64,
-                 shard->id, wanted);
         config->create(config->context, shard->id, wanted);
     }
     return wanted != 0 && !config->has(config->context, shard->id);

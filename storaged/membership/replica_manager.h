@@ -27,8 +27,8 @@ struct replica_manager_config {
     /* Return a new reference to the newest map. */
     struct cluster_map *(*map)(void *context);
 
-    /* Start the stored replicas of shards that the map did not have until now.
-     */
+    /* Start the stored replicas of shards that the map did not have until now,
+     * and those that could not be opened or deleted. */
     void (*open_dormant)(void *context);
 
     /* Whether this node has a replica of the shard, even a failed one. */

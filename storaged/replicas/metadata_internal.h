@@ -26,11 +26,10 @@ struct metadata_replica {
     struct meta_service *service; /* owned; NULL: there is none */
     /* atomic: the id that recovery gave it (recover.h); 0: none */
     uint64_t recovered;
-    /* its removal from the log failed or may have failed, so no new replica may
-     * replace it */
-    bool is_stuck;
-    /* it is in the log, and waits for a map that has its shard */
+    /* it is in the log but not open, so no new replica may replace it */
     bool is_dormant;
+    /* its removal has failed, so the log may or may not have it */
+    bool may_be_deleted;
 };
 
 /* The members are listed in order of creation and released in reverse. */

@@ -1,4 +1,5 @@
 /* Opens, creates and deletes a node's shard replicas. */
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,6 +16,8 @@
 
 /* Between attempts to fetch a copy. */
 #define FETCH_PAUSE_MS 500
+
+#define LOG_PERIOD_MS 10000
 
 /* ------------------------------------------------------------------- copies */
 
@@ -167,23 +170,76 @@ static int replica_open(struct metadata *metadata,
     return rc;
 }
 
-/* Open the replicas in the log whose shards the newest map has. A node may
- * start with a map that is older than some of its replicas. */
-static int open_dormant(struct metadata *metadata, struct errmsg *msg)
+static void replica_close(struct metadata *metadata, uint32_t shard)
+{
+    struct metadata_replica *replica = &metadata->replicas[shard];
+
+    if (replica->service != NULL) {
+        meta_router_set(metadata->router, shard, NULL);
+        meta_service_stop(replica->service);
+        meta_service_free(replica->service);
+        replica->service = NULL;
+    }
+}
+
+static void remove_database(const struct metadata *metadata, uint32_t shard)
+{
+    char *path = metadata_database_path(metadata->config.dir, shard);
+
+    if (path != NULL) {
+        meta_create_remove(path);
+    }
+    free(path);
+}
+
+/* After an error the replica is still dormant. */
+static int wake(struct metadata *metadata, uint32_t shard, struct errmsg *msg)
+{
+    static struct log_limit limit;
+    struct metadata_replica *replica = &metadata->replicas[shard];
+    uint64_t n_dropped;
+    int rc;
+
+    assert(replica->is_dormant && replica->service == NULL);
+    __atomic_store_n(&replica->recovered,
+                     recover_get(metadata->config.dir, shard),
+                     __ATOMIC_RELEASE);
+    rc = replica_open(metadata, shard, NULL, msg);
+    if (rc != 0) {
+        replica_close(metadata, shard);
+    }
+    if (rc == -ENOENT && replica->may_be_deleted) {
+        remove_database(metadata, shard);
+        rc = 0;
+    }
+    if (rc == 0) {
+        replica->is_dormant = replica->may_be_deleted = false;
+    } else if (rc != -ECANCELED &&
+               log_limit_allow(&limit, LOG_PERIOD_MS, &n_dropped)) {
+        log_error("cannot open a replica, retrying shard=%" PRIu32
+                  " error=\"%s\"",
+                  shard, msg->text[0] != '\0' ? msg->text : err_text(rc));
+    }
+    return rc;
+}
+
+/* Open the dormant replicas whose shards the newest map has. A node may start
+ * with a map that is older than some of its replicas. It also starts if their
+ * disk is full, because its blocks are still needed. */
+static int open_dormant(struct metadata *metadata,
+                        bool is_starting,
+                        struct errmsg *msg)
 {
     struct cluster_map *map = metadata_get_map(metadata);
     int rc = 0;
 
     for (uint32_t i = 0; i < map->n_shards && rc == 0; i++) {
-        struct metadata_replica *replica = &metadata->replicas[i];
-
-        if (replica->is_dormant) {
-            replica->is_dormant = false;
-            __atomic_store_n(&replica->recovered,
-                             recover_get(metadata->config.dir, i),
-                             __ATOMIC_RELEASE);
-            rc = replica_open(metadata, i, NULL, msg);
-            replica->is_stuck = rc != 0;
+        if (metadata->replicas[i].is_dormant) {
+            rc = wake(metadata, i, msg);
+        }
+        if (!is_starting || rc == -ENOSPC) {
+            msg->text[0] = '\0';
+            rc = 0;
         }
     }
     cluster_map_unref(map);
@@ -192,13 +248,7 @@ static int open_dormant(struct metadata *metadata, struct errmsg *msg)
 
 void metadata_replicas_open_dormant(void *context)
 {
-    struct errmsg msg = { "" };
-    int rc;
-
-    while ((rc = open_dormant(context, &msg)) != 0) {
-        log_error("cannot open a replica, restart the node error=\"%s\"",
-                  msg.text[0] != '\0' ? msg.text : err_text(rc));
-    }
+    (void)open_dormant(context, false, &(struct errmsg){ "" });
 }
 
 int metadata_replicas_open(struct metadata *metadata, struct errmsg *msg)
@@ -219,7 +269,7 @@ int metadata_replicas_open(struct metadata *metadata, struct errmsg *msg)
         }
     }
     free(groups);
-    return rc != 0 ? rc : open_dormant(metadata, msg);
+    return rc != 0 ? rc : open_dormant(metadata, true, msg);
 }
 
 void metadata_replicas_close(struct metadata *metadata)
@@ -227,14 +277,8 @@ void metadata_replicas_close(struct metadata *metadata)
     for (uint32_t i = 0; i < META_SHARDS_MAX; i++) {
         struct metadata_replica *replica = &metadata->replicas[i];
 
-        if (replica->service != NULL) {
-            meta_router_set(metadata->router, i, NULL);
-            meta_service_stop(replica->service);
-            meta_service_free(replica->service);
-            replica->service = NULL;
-        }
-        replica->is_stuck = false;
-        replica->is_dormant = false;
+        replica_close(metadata, i);
+        replica->is_dormant = replica->may_be_deleted = false;
     }
 }
 
@@ -280,9 +324,12 @@ void metadata_replica_create(void *context, uint32_t shard, uint64_t id)
     struct errmsg msg = { "" };
     int rc;
 
-    if (replica->is_stuck || replica->is_dormant) {
+    if (replica->is_dormant) {
         return;
     }
+    log_info("creating a replica that is newly assigned to this node "
+             "shard=%" PRIu32 " replica=%016" PRIx64,
+             shard, id);
     rc = first_state(metadata, shard, id, &first);
     if (rc == 0) {
         rc = replica_open(metadata, shard, &first, &msg);
@@ -302,22 +349,20 @@ void metadata_replica_delete(void *context, uint32_t shard)
 {
     struct metadata *metadata = context;
     struct metadata_replica *replica = &metadata->replicas[shard];
-    char *path = metadata_database_path(metadata->config.dir, shard);
     int rc;
 
     meta_router_set(metadata->router, shard, NULL);
     rc = meta_service_leave(replica->service);
     meta_service_free(replica->service);
     replica->service = NULL;
-    if (rc == 0 && path != NULL) {
-        meta_create_remove(path);
+    if (rc == 0) {
+        remove_database(metadata, shard);
     } else if (rc != -ECANCELED) {
-        replica->is_stuck = true;
-        log_error("cannot delete a replica, restart the node shard=%" PRIu32
+        replica->is_dormant = replica->may_be_deleted = true;
+        log_error("cannot delete a replica, retrying shard=%" PRIu32
                   " error=\"%s\"",
                   shard, err_text(rc));
     }
-    free(path);
 }
 
 static bool needs_migration(struct shard *shard, uint32_t feature_level)

@@ -38,6 +38,7 @@ struct page_file {
     int seal_fd;              /* owned; -1: the database has no seal */
     atomic_bool has_trailers; /* false: nothing is checked */
     atomic_bool is_damaged;   /* all I/O fails; only with a seal */
+    atomic_bool is_log_named; /* the log's name is durable */
     struct page_shm shm;
     struct page_wal recovered; /* the log as it was found; constant */
 

@@ -9,6 +9,7 @@
 #include <sqlite3.h>
 
 #include "common/checksum.h"
+#include "common/fd_io.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/sql/page_file.h"
 #include "storaged/sql/vfs_shim.h"
@@ -26,6 +27,7 @@ struct handle {
     struct vfs_shim shim;
     struct page_file *file; /* counted by the main file's handle */
     enum page_vfs_kind kind;
+    bool is_writable; /* of a main file */
     bool is_log;
     struct page_shm_user user; /* only of the main file */
 };
@@ -507,6 +509,15 @@ static const sqlite3_io_methods log_methods = {
 
 /* --------------------------------------------------------------------- VFS */
 
+/* SQLite syncs the directory of a new log too, but ignores a failure. */
+static int sync_name_of_log(struct page_file *file)
+{
+    int rc = file->is_log_named ? 0 : fd_sync_parent(file->wal_path);
+
+    file->is_log_named = rc == 0;
+    return rc == 0 || rc == -ENOSPC ? code_of(rc) : SQLITE_IOERR_DIR_FSYNC;
+}
+
 static int open_file(sqlite3_vfs *vfs,
                      const char *path,
                      sqlite3_file *base,
@@ -527,10 +538,15 @@ static int open_file(sqlite3_vfs *vfs,
     disk->pMethods = NULL;
     code = below[kind]->xOpen(below[kind], path, disk, flags, ret_flags);
     if (code == SQLITE_OK && is_log) {
-        handle->file = handle_of(sqlite3_database_file_object(path))->file;
+        const struct handle *owner =
+            handle_of(sqlite3_database_file_object(path));
+
+        handle->file = owner->file;
+        code = owner->is_writable ? sync_name_of_log(handle->file) : SQLITE_OK;
     } else if (code == SQLITE_OK) {
-        code = code_of(page_file_open(
-            path, (flags & SQLITE_OPEN_READWRITE) != 0, &handle->file));
+        handle->is_writable = (flags & SQLITE_OPEN_READWRITE) != 0;
+        code =
+            code_of(page_file_open(path, handle->is_writable, &handle->file));
     }
     if (code == SQLITE_OK) {
         base->pMethods = is_log ? &log_methods : &main_methods;
@@ -560,6 +576,7 @@ static int retire_if_log(const char *path)
     }
     rc = atomic_load(&file->is_damaged) ? -EBADMSG
                                         : page_file_retire_wal(file, 0);
+    file->is_log_named = false;
     (void)pthread_mutex_unlock(&file->io_lock);
     return rc;
 }

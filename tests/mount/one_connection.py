@@ -1,6 +1,6 @@
 """Part of one_connection.sh: a proxy for three nodes, a load on two mounts, and faults of single connections.
 
-usage: one_connection.py PORT MOUNT OTHER-MOUNT
+usage: one_connection.py PORT MOUNT OTHER-MOUNT LONGEST-WAIT
 
 For each line 'ROUND FAULTS' of its input, it prints 'ok' or 'failed', and what it saw.
 """
@@ -13,7 +13,8 @@ import sys
 import threading
 import time
 
-WAIT_MAX_S = 5
+WAIT_MAX_S = float(sys.argv[4])
+CLOSE_S = 6
 FAULTS = ["flip", "stall", "cut", "flip", "flip length"]
 
 connections = []
@@ -82,6 +83,7 @@ class Load:
     def __init__(self, name, mounts):
         self.problems = []
         self.longest = 0
+        self.slowest = None
         self.n_calls = 0
         self.is_stopping = False
         self.threads = [spawn(self.run, f"{name}-{i}", mounts[i % 2], mounts[1 - i % 2], size)
@@ -90,7 +92,9 @@ class Load:
     def call(self, function, *args):
         began = time.monotonic()
         result = function(*args)
-        self.longest = max(self.longest, time.monotonic() - began)
+        if time.monotonic() - began > self.longest:
+            self.longest = time.monotonic() - began
+            self.slowest = f"{function.__name__} that ended at {time.strftime('%T')}"
         self.n_calls += 1
         return result
 
@@ -149,11 +153,14 @@ def run_round(name, n_faults, mounts):
             break
         struck = strike(fault, "gRPC" if i % 3 == 2 else "express")
         counts[struck.kind] += 1
-        struck.closed.wait(WAIT_MAX_S + 1)  # an idle one stays open
+        print(time.strftime("%T"), fault, struck.kind, file=sys.stderr)
+        struck.closed.wait(CLOSE_S)  # an idle one stays open
         load.await_progress()
         if load.longest > WAIT_MAX_S:
-            load.problems.append(f"a call has waited too long after a {fault} of a {struck.kind} connection")
+            break
     load.stop()
+    if load.longest > WAIT_MAX_S:
+        load.problems.append(f"a call of {load.slowest} has waited too long:")
     if counts["express"] == 0:
         load.problems.append("no express connection was used")
     print("failed" if load.problems else "ok", *load.problems[:1], f"{load.n_calls} calls, the longest {load.longest:.1f} s,",

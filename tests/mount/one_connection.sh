@@ -1,6 +1,7 @@
 #!/bin/bash
 # One connection at a time stalls, is cut or has a bit flipped, under load and with one of three nodes down.
-# No call fails, none waits for more than five seconds, and status names the link that damages messages.
+# No call fails, and status names the link that damages messages. In the long form, which needs a quiet
+# machine, no call waits for more than five seconds.
 #
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
@@ -13,7 +14,7 @@ done
 be_admin
 mkdir "$work/other"
 mkfifo "$work/orders" "$work/results"
-python3 "$here/one_connection.py" "$port" "$mnt" "$work/other" <"$work/orders" >"$work/results" &
+python3 "$here/one_connection.py" "$port" "$mnt" "$work/other" "$(sized 30 5)" <"$work/orders" >"$work/results" &
 loads+=($!)
 exec 7>"$work/orders" 8<"$work/results"
 read -r -t 30 -u 8 _ || fail "the proxy has not started"

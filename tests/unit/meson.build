@@ -421,7 +421,7 @@ wrapped = {
   'fs': ['fs_charge_create'],
   'fs_attr': ['lease_defer'],
   'fs_handover': ['meta_client_submit'],
-  'page_vfs': ['posix_fadvise64'],
+  'page_vfs': ['fd_sync_parent', 'posix_fadvise64'],
   'raft_log_redo': ['pread64'],
   'recall_channel': ['rpc_reply', 'rpc_request_message', 'rpc_request_method'],
   'redo_log': ['fd_pwrite_all', 'statx'],

@@ -111,6 +111,7 @@ static Gabion__Spill examine(struct planner *planner,
     struct cluster_space sample = { nodes, 0 };
     int64_t now_ms = clock_mono_ms();
     size_t n_up = 0;
+    size_t n_awaited = 0; /* of those */
 
     /* Even a full or failed hot tier still has its headroom and its spares. */
     if (n_needed == 0 || is_cold_down(planner, map, disk_class)) {
@@ -128,9 +129,11 @@ static Gabion__Spill examine(struct planner *planner,
             if (sample.n < SAMPLE_MAX) {
                 nodes[sample.n++] = (struct node_space){ .node = node->id };
             }
-        } else if (state->spill != GABION__SPILL__SPILL_FAILED) {
-            n_up += now_ms - planner_last_seen(planner, node->id, now_ms) <
-                    FAILED_AFTER_MS;
+        } else if (state->spill != GABION__SPILL__SPILL_FAILED &&
+                   now_ms - planner_last_seen(planner, node->id, now_ms) <
+                       FAILED_AFTER_MS) {
+            n_up++;
+            n_awaited++;
         }
     }
     if (n_up < n_needed) {
@@ -139,8 +142,12 @@ static Gabion__Spill examine(struct planner *planner,
     if (cluster_space_refresh(planner->job.host->rpc, map, &sample) != 0) {
         return state->spill;
     }
-    return is_full(&sample, state, n_up) ? GABION__SPILL__SPILL_FULL
-                                         : GABION__SPILL__SPILL_NONE;
+    if (is_full(&sample, state, n_up)) {
+        return GABION__SPILL__SPILL_FULL;
+    }
+    /* A new leader cannot tell how long a node has been down. */
+    return n_up - n_awaited < n_needed ? state->spill
+                                       : GABION__SPILL__SPILL_NONE;
 }
 
 /* planner_edit; the context is a struct verdict. */

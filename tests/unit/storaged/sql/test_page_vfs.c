@@ -40,6 +40,16 @@ static struct page_watch *watch;
 static unsigned n_reports;
 static struct meta_sql writer;
 
+static int directory_error;
+
+int __real_fd_sync_parent(const char *name);
+int __wrap_fd_sync_parent(const char *name);
+
+int __wrap_fd_sync_parent(const char *name)
+{
+    return directory_error != 0 ? directory_error : __real_fd_sync_parent(name);
+}
+
 static void count_report(void *context, const char *why)
 {
     (void)context;
@@ -125,6 +135,18 @@ static void damage(int i)
         file_damage(wal, i - N_DAMAGES, page_frame_offset(ROWS + 5) + 100);
     }
 }
+
+START_TEST(nothing_is_committed_to_a_log_whose_name_is_not_durable)
+{
+    int rc;
+
+    directory_error = -EIO;
+    rc = meta_sql_open(path, NULL, 64, &writer, NULL);
+    rc = rc != 0 ? rc : meta_sql_exec(&writer, "UPDATE hot SET v = 1");
+    directory_error = 0;
+    ck_assert_int_eq(rc, -EIO);
+}
+END_TEST
 
 START_TEST(intact_files_pass_after_a_crash_and_after_a_close)
 {
@@ -465,6 +487,8 @@ int main(void)
 
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase,
+                   nothing_is_committed_to_a_log_whose_name_is_not_durable);
     tcase_add_test(tcase, intact_files_pass_after_a_crash_and_after_a_close);
     tcase_add_loop_test(tcase, damage_after_a_crash_is_never_read, 0,
                         2 * N_DAMAGES);
