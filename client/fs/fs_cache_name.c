@@ -137,7 +137,8 @@ static int open_found(const struct fs_caller *caller,
 }
 
 /* Go on with a create that has found its name in use. The repeated call of an
- * unknown thread cannot be recognized, and is avoided where that is safe.
+ * unknown thread cannot be recognized, and is avoided where that is safe. So is
+ * that of a call that may have been repeated already.
  * Errors: -EAGAIN the name is gone again; those of fs_cache_create() */
 static int lose_create(const struct fs_caller *caller,
                        uint64_t parent,
@@ -145,6 +146,7 @@ static int lose_create(const struct fs_caller *caller,
                        int flags,
                        struct fs_created *ret_created)
 {
+    struct lost_creates *creates = caller->client->lost_creates;
     struct fs_lookup lookup;
     int rc = fs_lookup_begin(caller->client, parent, name, &lookup);
 
@@ -153,12 +155,12 @@ static int lose_create(const struct fs_caller *caller,
     }
     if (S_ISDIR(lookup.attr.mode)) {
         rc = -EISDIR;
-    } else if (caller->pid != 0) {
-        rc =
-            lost_creates_add(caller->client->lost_creates,
-                             (uint32_t)caller->pid, parent, name, lookup.inode);
-    } else if (is_own_plain_file(caller, &lookup.attr)) {
+    } else if (is_own_plain_file(caller, &lookup.attr) &&
+               (caller->pid == 0 || lost_creates_has_gap(creates))) {
         return open_found(caller, &lookup, flags, ret_created);
+    } else if (caller->pid != 0) {
+        rc = lost_creates_add(creates, (uint32_t)caller->pid, parent, name,
+                              lookup.inode);
     }
     inode_put(lookup.inode);
     return rc != 0 ? rc : -ESTALE;

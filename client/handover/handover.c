@@ -487,6 +487,7 @@ int fs_resume(struct client *client, const Gabion__SavedMount *saved)
     int rc;
 
     resume_cache(client, saved);
+    lost_creates_note_gap(client->lost_creates);
     client->refresh_until_ms = clock_mono_ms() + PAGES_REFRESH_MS;
     rc = saved->session != NULL ? resume_session(client, saved) : 0;
     client->drained_version = 0; /* it has not covered the mapped pages */

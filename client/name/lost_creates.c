@@ -28,6 +28,7 @@ struct lost_creates {
     struct inode_table *inodes TRANSIENT;    /* borrowed */
     pthread_mutex_t lock;                    /* guards the rest */
     LIST_HEAD(, lost_create) list TRANSIENT; /* owned; the latest first */
+    int64_t gap_until_ms TRANSIENT; /* a predecessor's records would last */
 };
 
 int lost_creates_new(struct inode_table *inodes,
@@ -146,6 +147,21 @@ void lost_creates_extend(struct lost_creates *creates)
             lost->until_ms = now_ms + EXPIRY_MS;
         }
     }
+    if (now_ms < creates->gap_until_ms) {
+        creates->gap_until_ms = now_ms + EXPIRY_MS;
+    }
+}
+
+void lost_creates_note_gap(struct lost_creates *creates)
+{
+    LOCK_GUARD(&creates->lock);
+    creates->gap_until_ms = clock_mono_ms() + EXPIRY_MS;
+}
+
+bool lost_creates_has_gap(struct lost_creates *creates)
+{
+    LOCK_GUARD(&creates->lock);
+    return clock_mono_ms() < creates->gap_until_ms;
 }
 
 void lost_creates_end_all(struct lost_creates *creates)

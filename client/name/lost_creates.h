@@ -38,5 +38,10 @@ void lost_creates_end(struct lost_creates *creates,
 /* The repeated calls may be waiting, so the records must not expire yet. */
 void lost_creates_extend(struct lost_creates *creates);
 
+/* The records of the previous process are gone. Until they would have expired,
+ * any call may be a repeated one. */
+void lost_creates_note_gap(struct lost_creates *creates);
+bool lost_creates_has_gap(struct lost_creates *creates);
+
 /* Drop all records, and their references to the inodes. */
 void lost_creates_end_all(struct lost_creates *creates);

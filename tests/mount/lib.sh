@@ -334,7 +334,7 @@ signal_nodes() {
     for node in "$@"; do
         pids+=("$(cat "$work/cluster/node$node/pid")")
     done
-    kill "-$signal" "${pids[@]}"
+    if [ "$signal" = STOP ]; then pause_processes "${pids[@]}"; else kill "-$signal" "${pids[@]}"; fi
 }
 
 # Without regard for time in between: nodes that wait for each other come up.

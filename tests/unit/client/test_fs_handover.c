@@ -228,6 +228,20 @@ START_TEST(a_lost_create_leaves_no_reference)
 }
 END_TEST
 
+/* The kernel repeats a call only once. */
+START_TEST(a_create_that_loses_again_in_a_successor_succeeds)
+{
+    uint64_t ino = make_file("taken", "");
+    struct fs_created created;
+
+    FAILS(fs_cache_create(&a, dir, "taken", 0644, O_WRONLY, &created), ESTALE);
+    hand_over(_i, NULL);
+    OK(fs_cache_create(&a, dir, "taken", 0644, O_WRONLY, &created));
+    ck_assert_uint_eq(created.entry.ino, ino);
+    OK(fs_close(created.file, NULL, NULL));
+}
+END_TEST
+
 /* The crash comes before the reply, so the kernel does not have the file. */
 START_TEST(a_repeated_call_keeps_its_draft)
 {
@@ -394,6 +408,7 @@ int main(void)
         an_inherited_rename_moves_the_directory,
         a_search_for_a_name_still_finds_the_snapshots,
         a_lost_create_leaves_no_reference,
+        a_create_that_loses_again_in_a_successor_succeeds,
         a_repeated_call_keeps_its_draft,
         a_call_that_a_full_shard_has_refused_is_repeated,
         a_freed_file_cannot_be_synced,

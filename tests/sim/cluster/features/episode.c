@@ -83,6 +83,8 @@ static bool may_fail_on(const struct episode *episode,
     const struct call whole = { .mount = mount,
                                 .begin_ns = episode->began_ns,
                                 .has_own_files = true,
+                                .checks_room =
+                                    episode->feature == &feature_calls,
                                 .is_change = true };
 
     switch (rc) {

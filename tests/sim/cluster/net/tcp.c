@@ -22,7 +22,8 @@
 
 #define IDLE_NS_DEFAULT (7200 * SECOND)
 
-/* One in so many sends of an express connection arrives in two packets. */
+/* One in so many sends of an express connection arrives in two packets. Its
+ * greeting does not, because that is shorter than any segment. */
 #define SPLIT_ONE_IN 16u
 
 static struct rng rng;
@@ -138,7 +139,7 @@ static void send_packets(const struct tcp *tcp, grpc_slice slice)
 
     connection_fault_damage(tcp->end, GRPC_SLICE_START_PTR(slice), size);
     if (tcp->end->connection->kind == CONNECTION_EXPRESS && size > 1 &&
-        rng_one_in(&rng, SPLIT_ONE_IN)) {
+        tcp->last_size > 0 && rng_one_in(&rng, SPLIT_ONE_IN)) {
         size_t first = (size_t)rng_scale(&rng, 1, (int64_t)size - 1);
 
         send_slice(tcp, slice_copy(grpc_slice_sub_no_ref(slice, 0, first)));
