@@ -41,7 +41,10 @@ static void save_locked(const struct inode *inode,
     saved->lookups = MAX(inode->lookups, inode->n_open > 0);
     saved->mode = inode->attr.mode;
     saved->allocated = inode->attr.allocated;
-    saved->kernel_size = inode->pages.kernel_size;
+    saved->kernel_size = inode->pages.longest_size > inode->pages.kernel_size &&
+                                 inode->n_open > 0
+                             ? UINT64_MAX
+                             : inode->pages.kernel_size;
     saved->found_in = inode->found_in;
     if (inode->name.text != NULL) {
         saved->name = arena_strdup(arena, inode->name.text);
@@ -109,6 +112,8 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
                            : inode->attr.mode;
     inode->attr.allocated = saved->allocated;
     inode->pages.kernel_size = saved->kernel_size;
+    inode->pages.longest_size =
+        saved->kernel_size == UINT64_MAX ? UINT64_MAX : 0;
     inode->pages.was_exported = true;
     if (saved->content != NULL && saved->content->is_moving) {
         inode->name.is_moving = true;

@@ -62,7 +62,7 @@ struct inode_pages {
     uint64_t cached_end REBUILT;    /* no page is cached from this offset on */
     uint64_t kernel_size RECOVERED; /* see inode_size.c; UINT64_MAX: unknown */
     uint64_t sure_size REBUILT;     /* likewise */
-    uint64_t longest_size HINT;     /* likewise */
+    uint64_t longest_size REBUILT;  /* likewise */
     uint64_t lowest_end TRANSIENT;  /* of the short READs that take turns */
     uint64_t raised_size TRANSIENT; /* if is_raising: it will be sure */
     uint64_t scanned_version HINT;  /* the last whose size the scanner took */

@@ -52,6 +52,9 @@
 /* How many scans leave stale pages alone: see is_due_locked(). */
 #define SCANS_READING 20u
 
+/* The kernel repeats a refused READ within this time. */
+#define REPEAT_MS 500
+
 /* See inode_pages_drop_last(). */
 #define LAST_PAGE_MS 100
 
@@ -437,11 +440,15 @@ void inode_pages_drop_last(struct inode *inode, bool has_other_writers)
 
 /* A GETATTR is about to do the same. A thread that waits for the page of a READ
  * cannot be killed (see fusefs/guard.h), so the scanner prefers a quiet moment.
- */
+ * It must not cross a READ that is to lower the size either (inode_size.c). */
 static bool is_due_locked(const struct inode_pages *pages)
 {
+    bool is_quiet = pages->n_reading == 0 &&
+                    (pages->refused_end == 0 ||
+                     clock_mono_ms() >= pages->refused_ms + REPEAT_MS);
+
     return pages->n_getattrs == 0 &&
-           (pages->n_reading == 0 || pages->n_scans_stale > SCANS_READING);
+           (is_quiet || pages->n_scans_stale > SCANS_READING);
 }
 
 /* A pending truncation may hide the size, so each version is tried once. */

@@ -8,10 +8,10 @@
  * determined after it was last raised.
  *
  * After the file has shrunk, the kernel may keep a size of up to
- * `longest_size`. A short READ lowers that to its own end, unless anything has
- * *crossed* it: a write, an invalidation, or another short READ. The kernel
- * fills the rest of the READ's pages with zeros either way. So such READs take
- * turns:
+ * `longest_size`, and after a crash any. A short READ lowers that to its own
+ * end, unless anything has *crossed* it: a write, an invalidation, or another
+ * short READ. The kernel fills the rest of the READ's pages with zeros either
+ * way. So such READs take turns:
  *
  * 1. The one with the lowest end is answered first, which puts the others
  *    beyond the kernel's size. It waits for lower ones unless it ends where the
@@ -20,8 +20,8 @@
  *    each page that a program needs again. After a crash any READ may be old.
  * 3. A page beyond the end is refused once in any case, because its first READ
  *    is a readahead too. Its second is known to have come after that.
- * 4. Any other READ of a single page must not fail. If it may have been
- * crossed, its page counts as stale, and a later READ lowers the size. */
+ * 4. Any other READ of a single page must not fail. If anything may have
+ *    crossed it, its page counts as stale, and a later READ lowers the size. */
 #include "client/inode/inode_size.h"
 
 #include <assert.h>
@@ -146,14 +146,19 @@ static bool must_refuse_locked(const struct inode_pages *pages,
                                          read->offset >= pages->refused_end);
 }
 
-static void note_refusal_locked(struct inode_pages *pages,
-                                const struct short_read *read)
+/* Errors: -EAGAIN the READ must fail */
+static int refuse_locked(struct inode_pages *pages,
+                         const struct short_read *read)
 {
+    if (!must_refuse_locked(pages, read)) {
+        return 0;
+    }
     pages->refused_from = pages->refused_end != 0
                               ? MIN(pages->refused_from, read->offset)
                               : read->offset;
     pages->refused_end = MAX(pages->refused_end, read->offset + read->size);
     pages->refused_ms = clock_mono_ms();
+    return -EAGAIN;
 }
 
 /* The second READ of a page may still be on its way. */
@@ -213,8 +218,11 @@ int inode_size_end_read(struct inode *inode, const struct short_read *read)
     bool has_turn;
 
     LOCK_GUARD(&inode->table->lock);
-    if (read->stamp != pages->n_raises || inode->table->pages_worker == NULL) {
+    if (inode->table->pages_worker == NULL) {
         return 0;
+    }
+    if (read->stamp != pages->n_raises) { /* the file may have grown since */
+        return read->end < pages->longest_size ? refuse_locked(pages, read) : 0;
     }
     if (read->end < pages->kernel_size && pages->kernel_size != UNKNOWN) {
         pages->append_end = read->end;
@@ -226,8 +234,7 @@ int inode_size_end_read(struct inode *inode, const struct short_read *read)
         return 0;
     }
     has_turn = await_turn_locked(inode, read);
-    if (must_refuse_locked(pages, read)) {
-        note_refusal_locked(pages, read);
+    if (refuse_locked(pages, read) != 0) {
         if (has_turn) {
             end_turn_locked(inode, false);
         }
