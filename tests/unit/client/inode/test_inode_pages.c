@@ -1,4 +1,5 @@
 /* When the kernel's pages are invalidated, and who waits for that. */
+#include <errno.h>
 #include <fcntl.h>
 #include <semaphore.h>
 #include <stdatomic.h>
@@ -9,6 +10,7 @@
 #include "cluster/meta/ino.h"
 #include "tests/run_suite.h"
 
+#include "client/inode/inode_handover.h"
 #include "client/inode/inode_pages.h"
 #include "client/inode/inode_size.h"
 
@@ -363,6 +365,25 @@ START_TEST(a_write_beyond_the_end_drops_only_the_last_page)
 }
 END_TEST
 
+/* The file may have been cut, and the kernel may have ignored the new size. */
+START_TEST(after_a_crash_the_first_read_beyond_the_end_is_refused)
+{
+    Gabion__SavedInode saved;
+    struct short_read read = { 1 << 20, 4096, .end = 1 << 20 };
+    struct inode *loaded;
+
+    gabion__saved_inode__init(&saved);
+    saved.ino = INO + 1;
+    saved.mode = S_IFREG;
+    saved.lookups = 1;
+    saved.kernel_size = UINT64_MAX;
+    ck_assert_int_eq(inode_load(table, &saved), 0);
+    loaded = open_and_read(saved.ino);
+    read.stamp = inode_size_stamp(loaded) - (unsigned)_i;
+    ck_assert_int_eq(inode_size_end_read(loaded, &read), -EAGAIN);
+}
+END_TEST
+
 /* The invalidations of another file count the scans. */
 START_TEST(the_scanner_waits_for_a_slow_getattr)
 {
@@ -415,6 +436,8 @@ int main(void)
     tcase_add_test(tcase, the_scanner_raises_the_size_of_a_file_without_pages);
     tcase_add_test(tcase, a_write_beyond_the_end_drops_only_the_last_page);
     tcase_add_test(tcase, the_scanner_waits_for_a_slow_getattr);
+    tcase_add_loop_test(
+        tcase, after_a_crash_the_first_read_beyond_the_end_is_refused, 0, 2);
     tcase_add_test(tcase, nothing_waits_after_the_stop);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
