@@ -10,7 +10,7 @@ struct raft_group *group;
 
 struct raft_group_config config;
 
-uint64_t now = 1000;
+uint64_t now;
 
 static void on_persist(void *context, const struct raft_write *write)
 {
@@ -79,6 +79,7 @@ void forget_sent(void)
 
 void setup(void)
 {
+    now = 1000;
     memset(&got, 0, sizeof got);
     group = NULL;
     config = (struct raft_group_config){

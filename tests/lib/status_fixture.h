@@ -16,7 +16,7 @@ struct fake {
     bool no_shard;      /* its replica is not at work */
     bool leads;
     bool is_catching_up;
-    uint32_t behind; /* a bit for each member */
+    uint32_t behind;      /* a bit for each member */
     bool is_looking;      /* for blocks: what it knows is of an older map */
     unsigned n_unelected; /* answers before it says that it does */
     uint64_t term;

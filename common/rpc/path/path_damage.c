@@ -20,7 +20,8 @@ size_t path_damage_list(struct rpc_client *client,
 
     for (const struct rpc_peer *peer = rpc_client_peers(client);
          peer != NULL && n < n_max; peer = peer->next) {
-        if (peer->node != RPC_ANY_NODE && peer->n_damaged > 0 && now_ms < peer->damaged_ms + REPORT_MS) {
+        if (peer->node != RPC_ANY_NODE && peer->n_damaged > 0 &&
+            now_ms < peer->damaged_ms + REPORT_MS) {
             ret_reports[n++] = (struct path_report){ .node = peer->node,
                                                      .fault = PATH_DAMAGE,
                                                      .is_certain = true };
