@@ -1,4 +1,4 @@
-"""Part of one_connection.sh: a proxy for three nodes, a load on two mounts, and faults of single connections.
+"""Part of one_connection.sh: a proxy that harms single connections, and a load on two mounts.
 
 usage: one_connection.py PORT MOUNT OTHER-MOUNT LONGEST-WAIT
 
@@ -103,7 +103,8 @@ class Load:
             self.call(os.mkdir, f"{writer}/{name}")
             while not self.is_stopping:
                 data = os.urandom(size)
-                fd = self.call(os.open, f"{writer}/{name}/file", os.O_CREAT | os.O_EXCL | os.O_WRONLY)
+                flags = os.O_CREAT | os.O_EXCL | os.O_WRONLY
+                fd = self.call(os.open, f"{writer}/{name}/file", flags)
                 self.call(os.write, fd, data)
                 self.call(os.fsync, fd)
                 self.call(os.close, fd)
@@ -127,7 +128,7 @@ class Load:
 
 
 def strike(fault, kind):
-    """Strike a connection that is in use, of this kind if there is one. Returns it once it has met the fault."""
+    """Strike a busy connection, of this kind if possible. Returns it once it has met the fault."""
     while True:
         connections[:] = [each for each in connections if not each.closed.is_set()]
         busy = [each for each in connections if each.used > time.monotonic() - 0.2]
@@ -163,14 +164,17 @@ def run_round(name, n_faults, mounts):
         load.problems.append(f"a call of {load.slowest} has waited too long:")
     if counts["express"] == 0:
         load.problems.append("no express connection was used")
-    print("failed" if load.problems else "ok", *load.problems[:1], f"{load.n_calls} calls, the longest {load.longest:.1f} s,",
-          f"faults of {counts['express']} express and {counts['gRPC']} gRPC connections", flush=True)
+    print("failed" if load.problems else "ok", *load.problems[:1],
+          f"{load.n_calls} calls, the longest {load.longest:.1f} s,",
+          f"faults of {counts['express']} express and {counts['gRPC']} gRPC connections",
+          flush=True)
 
 
 def main():
     port = int(sys.argv[1])
     for node in 1, 2, 3:
-        spawn(serve, socket.create_server(("127.0.0.1", port + node), backlog=128), port + 10 + node)
+        listener = socket.create_server(("127.0.0.1", port + node), backlog=128)
+        spawn(serve, listener, port + 10 + node)
     print("ready", flush=True)
     for line in sys.stdin:
         name, n_faults = line.split()
