@@ -157,5 +157,6 @@ int fd_lowest_free(void)
         return -errno;
     }
     (void)close(fd);
+    /* cppcheck-suppress deallocret ; only its number is wanted */
     return fd;
 }

@@ -45,6 +45,8 @@ static void save_locked(const struct inode *inode,
                                  inode->n_open > 0
                              ? UINT64_MAX
                              : inode->pages.kernel_size;
+    saved->refused_from = inode->pages.refused_from;
+    saved->refused_end = inode->pages.refused_end;
     saved->found_in = inode->found_in;
     if (inode->name.text != NULL) {
         saved->name = arena_strdup(arena, inode->name.text);
@@ -114,6 +116,11 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
     inode->pages.kernel_size = saved->kernel_size;
     inode->pages.longest_size =
         saved->kernel_size == UINT64_MAX ? UINT64_MAX : 0;
+    if (saved->refused_end != 0) {
+        inode->pages.refused_from = saved->refused_from;
+        inode->pages.refused_end = saved->refused_end;
+        inode->pages.refused_ms = now_ms;
+    }
     inode->pages.was_exported = true;
     if (saved->content != NULL && saved->content->is_moving) {
         inode->name.is_moving = true;

@@ -74,7 +74,7 @@ struct inode_pages {
     int64_t turn_ms TRANSIENT;    /* when the READ that has its turn came */
     /* The kernel may have unread pages in this range, whose READs were refused.
      */
-    uint64_t refused_from HINT, refused_end HINT;
+    uint64_t refused_from, refused_end;
     int64_t refused_ms HINT;       /* the last time */
     uint32_t n_turns TRANSIENT;    /* that have ended */
     uint32_t n_awaited TRANSIENT;  /* jobs for which requests wait briefly */

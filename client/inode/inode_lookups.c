@@ -106,6 +106,8 @@ void inode_update_ledger_locked(const struct inode *inode)
         saved.name = inode->name.text;
         saved.has_lost_name = inode_name_is_lost_locked(inode);
     }
+    saved.refused_from = inode->pages.refused_from;
+    saved.refused_end = inode->pages.refused_end;
     if (inode->name.is_moving || inode->was_written || inode->generation > 0) {
         gabion__saved_content__init(&content);
         content.is_moving = inode->name.is_moving;

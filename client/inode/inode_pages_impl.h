@@ -54,4 +54,4 @@ static inline void check_locked(struct inode *inode, uint64_t data_version)
 }
 
 /* The kernel is about to drop all pages. */
-void inode_size_forget_refusals_locked(struct inode_pages *pages);
+void inode_size_forget_refusals_locked(struct inode *inode);

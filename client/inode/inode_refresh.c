@@ -191,7 +191,7 @@ static void invalidate_locked(struct inode *inode)
     pages->was_read = pages->was_read && offset > 0;
     pages->cached_end = offset;
     if (offset == 0) {
-        inode_size_forget_refusals_locked(pages);
+        inode_size_forget_refusals_locked(inode);
     }
     pages->is_marked = false;
     pages->is_invalidating = true;

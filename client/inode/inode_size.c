@@ -147,9 +147,10 @@ static bool must_refuse_locked(const struct inode_pages *pages,
 }
 
 /* Errors: -EAGAIN the READ must fail */
-static int refuse_locked(struct inode_pages *pages,
-                         const struct short_read *read)
+static int refuse_locked(struct inode *inode, const struct short_read *read)
 {
+    struct inode_pages *pages = &inode->pages;
+
     if (!must_refuse_locked(pages, read)) {
         return 0;
     }
@@ -158,14 +159,19 @@ static int refuse_locked(struct inode_pages *pages,
                               : read->offset;
     pages->refused_end = MAX(pages->refused_end, read->offset + read->size);
     pages->refused_ms = clock_mono_ms();
+    inode_update_ledger_locked(inode);
     return -EAGAIN;
 }
 
 /* The second READ of a page may still be on its way. */
-void inode_size_forget_refusals_locked(struct inode_pages *pages)
+void inode_size_forget_refusals_locked(struct inode *inode)
 {
-    if (clock_mono_ms() >= pages->refused_ms + TURN_MS) {
+    struct inode_pages *pages = &inode->pages;
+
+    if (pages->refused_end != 0 &&
+        clock_mono_ms() >= pages->refused_ms + TURN_MS) {
         pages->refused_end = 0;
+        inode_update_ledger_locked(inode);
     }
 }
 
@@ -222,7 +228,7 @@ int inode_size_end_read(struct inode *inode, const struct short_read *read)
         return 0;
     }
     if (read->stamp != pages->n_raises) { /* the file may have grown since */
-        return read->end < pages->longest_size ? refuse_locked(pages, read) : 0;
+        return read->end < pages->longest_size ? refuse_locked(inode, read) : 0;
     }
     if (read->end < pages->kernel_size && pages->kernel_size != UNKNOWN) {
         pages->append_end = read->end;
@@ -234,7 +240,7 @@ int inode_size_end_read(struct inode *inode, const struct short_read *read)
         return 0;
     }
     has_turn = await_turn_locked(inode, read);
-    if (refuse_locked(pages, read) != 0) {
+    if (refuse_locked(inode, read) != 0) {
         if (has_turn) {
             end_turn_locked(inode, false);
         }

@@ -307,6 +307,7 @@ static int send_frame(struct express_wire *wire,
     size_t text_size = strnlen(text, EXPRESS_TEXT_MAX);
     const struct header header = { htole16((uint16_t)text_size),
                                    htole16((uint16_t)status) };
+    uint32_t size;
 
     assert(wire->fault != EXPRESS_SOUND ||
            (wire->is_greeted && out->n_left == 0 && out->message == NULL));
@@ -316,9 +317,8 @@ static int send_frame(struct express_wire *wire,
     if (message != NULL) {
         add_message(out, message);
     }
-    memcpy(out->head,
-           &(uint32_t){ htole32((uint32_t)(out->n_left - SIZE_SIZE)) },
-           SIZE_SIZE);
+    size = htole32((uint32_t)(out->n_left - SIZE_SIZE));
+    memcpy(out->head, &size, SIZE_SIZE);
     memcpy(out->head + SIZE_SIZE, &header, sizeof header);
     memcpy(out->head + SIZE_SIZE + sizeof header, text, text_size);
     wire->has_heard = false;

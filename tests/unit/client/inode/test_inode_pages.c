@@ -381,6 +381,15 @@ START_TEST(after_a_crash_the_first_read_beyond_the_end_is_refused)
     loaded = open_and_read(saved.ino);
     read.stamp = inode_size_stamp(loaded) - (unsigned)_i;
     ck_assert_int_eq(inode_size_end_read(loaded, &read), -EAGAIN);
+
+    /* The kernel's second attempt is its last, also across a crash. */
+    saved.ino++;
+    saved.refused_from = read.offset;
+    saved.refused_end = read.offset + read.size;
+    ck_assert_int_eq(inode_load(table, &saved), 0);
+    loaded = open_and_read(saved.ino);
+    read.stamp = inode_size_stamp(loaded) - 1;
+    ck_assert_int_eq(inode_size_end_read(loaded, &read), 0);
 }
 END_TEST
 
