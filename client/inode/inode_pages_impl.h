@@ -53,5 +53,5 @@ static inline void check_locked(struct inode *inode, uint64_t data_version)
     }
 }
 
-/* The kernel is about to drop all pages. */
-void inode_size_forget_refusals_locked(struct inode *inode);
+/* The kernel has dropped the refused pages, which it began at `began_ms`. */
+void inode_size_forget_refusals_locked(struct inode *inode, int64_t began_ms);

@@ -185,14 +185,12 @@ static void invalidate_locked(struct inode *inode)
     const struct inode_pages_hooks *hooks = &inode->table->pages_worker->hooks;
     struct inode_pages *pages = &inode->pages;
     uint64_t offset = is_outdated_locked(inode) ? 0 : pages->marked_from;
+    int64_t began_ms = clock_mono_ms();
 
     assert(pages->has_thread && !pages->is_invalidating);
     pages->is_cached = pages->is_cached && offset > 0;
     pages->was_read = pages->was_read && offset > 0;
     pages->cached_end = offset;
-    if (offset == 0) {
-        inode_size_forget_refusals_locked(inode);
-    }
     pages->is_marked = false;
     pages->is_invalidating = true;
     pages->n_scans_stale = 0;
@@ -200,6 +198,9 @@ static void invalidate_locked(struct inode *inode)
     hooks->invalidate(hooks->context, inode->ino, offset, 0);
     (void)pthread_mutex_lock(&inode->table->lock);
     pages->is_invalidating = false;
+    if (offset <= pages->refused_from) {
+        inode_size_forget_refusals_locked(inode, began_ms);
+    }
 }
 
 /* The lock is released meanwhile. */

@@ -163,14 +163,12 @@ static int refuse_locked(struct inode *inode, const struct short_read *read)
     return -EAGAIN;
 }
 
-/* The second READ of a page may still be on its way. */
-void inode_size_forget_refusals_locked(struct inode *inode)
+/* The invalidation has waited for the READs of the pages that it has dropped.
+ * A page that was refused meanwhile may still be there. */
+void inode_size_forget_refusals_locked(struct inode *inode, int64_t began_ms)
 {
-    struct inode_pages *pages = &inode->pages;
-
-    if (pages->refused_end != 0 &&
-        clock_mono_ms() >= pages->refused_ms + TURN_MS) {
-        pages->refused_end = 0;
+    if (inode->pages.refused_end != 0 && inode->pages.refused_ms < began_ms) {
+        inode->pages.refused_end = 0;
         inode_update_ledger_locked(inode);
     }
 }

@@ -65,7 +65,7 @@ struct search {
     uint32_t shard;
     struct shard_result *result; /* borrowed; its node is the next to call */
     struct leader_search order;
-    size_t n_failed;      /* attempts */
+    unsigned n_failed;    /* attempts */
     unsigned n_doublings; /* of the time limit of an attempt */
     int64_t due_ms;       /* the end of the rest */
     struct rpc_call rpc;

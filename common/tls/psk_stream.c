@@ -189,7 +189,7 @@ static const uint8_t *gather(struct cursor *cursor, size_t size, uint8_t *space)
     }
 }
 
-static int encrypt(struct psk_stream *stream,
+static int protect(struct psk_stream *stream,
                    const struct iovec *parts,
                    size_t size)
 {
@@ -256,7 +256,7 @@ ssize_t psk_stream_write(struct psk_stream *stream,
     /* A small batch lies where the stack is in use. */
     stream->batch =
         (struct batch){ space + BATCH_SIZE - size, 0, size + BATCH_OVERHEAD };
-    rc = encrypt(stream, parts, size);
+    rc = protect(stream, parts, size);
     batch = stream->batch;
     stream->batch.data = NULL;
     if (rc == 0) {

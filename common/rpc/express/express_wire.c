@@ -393,11 +393,12 @@ int64_t express_wire_progress_ms(const struct express_wire *wire)
 /* A client also gets heartbeats while it sends. */
 struct pollfd express_wire_pollfd(const struct express_wire *wire)
 {
-    short sending = wire->is_server ? POLLOUT : POLLOUT | POLLIN;
+    struct pollfd wanted = { wire->fd, POLLIN, 0 };
 
-    return (struct pollfd){
-        wire->fd, express_wire_is_sending(wire) ? sending : (short)POLLIN, 0
-    };
+    if (express_wire_is_sending(wire)) {
+        wanted.events = wire->is_server ? POLLOUT : POLLOUT | POLLIN;
+    }
+    return wanted;
 }
 
 void express_wire_break(struct express_wire *wire, enum express_fault fault)
