@@ -16,7 +16,6 @@ struct fake {
     bool no_shard;      /* its replica is not at work */
     bool leads;
     bool is_catching_up;
-    uint32_t behind;      /* a bit for each member */
     bool is_looking;      /* for blocks: what it knows is of an older map */
     unsigned n_unelected; /* answers before it says that it does */
     uint64_t term;
@@ -34,6 +33,7 @@ struct fake {
     bool assesses_damage;
     bool searches_outdated;
     unsigned n_behind; /* replies before its replica has caught up */
+    uint32_t behind;   /* a bit for each member */
     uint64_t n_unreported_damage;
     uint64_t machine;
     bool disk_is_failing;
