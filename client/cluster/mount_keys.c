@@ -58,9 +58,8 @@ static int find(void *context,
                 struct cipher_key *ret_key)
 {
     struct mount_keys *keys = context;
-    const struct key_query query = { .realm = realm,
-                                     .number = version,
-                                     .deadline_ms = clock_mono_ms() + FIND_MS };
+    int64_t end_ms = clock_mono_ms() + keys->config.patience_ms;
+    struct key_query query = { .realm = realm, .number = version };
     struct cluster_map *map = begin(keys, &query);
     struct errmsg msg = { "" };
     uint64_t n_more;
@@ -69,7 +68,11 @@ static int find(void *context,
     if (map == NULL) {
         return -ENOKEY;
     }
-    rc = key_client_get(keys->config.rpc, map, &query, ret_key, &msg);
+    do {
+        query.deadline_ms = clock_mono_ms() + FIND_MS;
+        rc = key_client_get(keys->config.rpc, map, &query, ret_key, &msg);
+    } while ((rc == -ETIMEDOUT || rc == -EHOSTUNREACH) &&
+             clock_mono_ms() < end_ms);
     cluster_map_unref(map);
     if (rc == -ENOKEY) {
         note_refusal(keys, &query);

@@ -14,6 +14,10 @@ struct mount_keys_config {
     struct rpc_client *rpc;  /* borrowed */
     struct cluster_map *map; /* a reference is taken */
 
+    /* How long to wait for nodes that do not reply; 0: only briefly, because
+     * the callers retry. */
+    int64_t patience_ms;
+
     /* As in struct key_source; not NULL. */
     void (*find_newest)(void *context);
     void *context; /* borrowed, for find_newest */

@@ -152,6 +152,10 @@ static int open_metadata(struct client *client)
         rc = mount_keys_new(
             &(struct mount_keys_config){ .rpc = client->rpc,
                                          .map = client->map,
+                                         .patience_ms =
+                                             client->config.whole_files_only
+                                                 ? client->config.timeout_ms
+                                                 : 0,
                                          .find_newest = find_newest,
                                          .context = client },
             &client->keys);
