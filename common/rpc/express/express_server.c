@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <openssl/ssl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -260,7 +261,7 @@ bool express_accept(int listener, int fd)
         return false;
     }
     /* Plain gRPC may carry any bytes, such as those of a file. */
-    if (!server->is_secure) {
+    if (greeting[0] != SSL3_RT_HANDSHAKE) {
         size = sizeof(struct express_name);
     }
     name = memmem(greeting, (size_t)size, EXPRESS_MAGIC, strlen(EXPRESS_MAGIC));
