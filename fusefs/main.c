@@ -5,10 +5,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "common/buf.h"
 #include "common/log.h"
+#include "common/memory/group_limit.h"
 #include "fusefs/auto_unmount.h"
 #include "fusefs/daemon.h"
 #include "fusefs/echo/echo_call.h"
@@ -55,6 +57,17 @@ static void log_under_mount_unit(const struct succession *succession)
     }
 }
 
+/* With version 1 of control groups, reclaim waits for the write-back of the
+ * group's pages. Since Linux 6.16 those of a mapping wait for this process. The
+ * flag needs CAP_SYS_RESOURCE, and successors inherit it. */
+static void stay_out_of_writeback(void)
+{
+    if (access("/sys/fs/cgroup/memory/memory.limit_in_bytes", F_OK) == 0 &&
+        group_memory_limit("") < UINT64_C(1) << 62) {
+        (void)prctl(PR_SET_IO_FLUSHER, 1L, 0L, 0L, 0L);
+    }
+}
+
 static int run_in_background(const struct options *options,
                              struct succession *succession)
 {
@@ -64,6 +77,7 @@ static int run_in_background(const struct options *options,
     int code;
 
     block_signals();
+    stay_out_of_writeback();
     if (daemon_start(&daemon, options->foreground,
                      succession->fds[SUCCESSION_DEVICE], &msg) != 0) {
         return print_error(&msg, DAEMON_EXIT_MOUNT);

@@ -130,12 +130,29 @@ static bool is_lost(const Gabion__SavedMount *saved, uint64_t ino)
     return SEARCH(saved->lost_ino, saved->n_lost_ino, by_u64, ino) != NULL;
 }
 
-/* The inode may be listed already. The later entry adds to the earlier. */
+DEFINE_ORDER(by_ino, Gabion__SavedInode *, inode, (*inode)->ino);
+DEFINE_ORDER(by_leased_ino, Gabion__SavedLease *, lease, (*lease)->ino);
+
+/* An invalidation would cross a READ in progress, which may have to lower the
+ * size (inode_size.c). Unless the file was owned, a recall covers its
+ * attributes until they go with its stale pages. */
+static bool may_keep_attr(const Gabion__SavedMount *saved,
+                          const Gabion__SavedHandle *handle)
+{
+    return saved->session != NULL && !handle->is_directory &&
+           SEARCH(saved->lease, saved->n_lease, by_leased_ino,
+                  &(Gabion__SavedLease){ .ino = handle->ino }) == NULL;
+}
+
+/* The inode may be among the first `n_listed`, which are sorted. The later
+ * entry adds to the earlier. */
 static void add_open_inode(struct arena *arena,
                            const Gabion__SavedHandle *handle,
+                           size_t n_listed,
                            Gabion__SavedMount *saved)
 {
     Gabion__SavedInode *inode = SAVED_ADD(arena, saved, inode, saved_inode);
+    Gabion__SavedInode **listed;
 
     inode->ino = handle->ino;
     inode->mode = handle->is_directory ? S_IFDIR : S_IFREG;
@@ -144,9 +161,12 @@ static void add_open_inode(struct arena *arena,
     inode->content = SAVED_NEW(arena, saved_content);
     inode->content->has_pages = true;
     inode->content->has_stale_pages = true;
+    inode->was_owned = !may_keep_attr(saved, handle);
+    listed = SEARCH(saved->inode, n_listed, by_ino, inode);
+    if (listed != NULL) {
+        (*listed)->was_owned = inode->was_owned;
+    }
 }
-
-DEFINE_ORDER(by_ino, Gabion__SavedInode *, inode, (*inode)->ino);
 
 /* Each alias has a reference, and gets a FORGET of its own. */
 static void count_aliases(Gabion__SavedMount *saved)
@@ -164,8 +184,13 @@ static void count_aliases(Gabion__SavedMount *saved)
 
 void fs_recover(struct arena *arena, Gabion__SavedMount *saved)
 {
+    size_t n_listed = saved->n_inode;
+
     assert(!saved->is_after_crash); /* or it would count the lookups twice */
     count_aliases(saved);           /* while the inodes are still sorted */
+    for (size_t i = 0; i < n_listed; i++) {
+        saved->inode[i]->was_owned = true;
+    }
     for (size_t i = 0; i < saved->n_file_locks; i++) {
         assign_locks(arena, saved, saved->file_locks[i]);
     }
@@ -176,7 +201,7 @@ void fs_recover(struct arena *arena, Gabion__SavedMount *saved)
         handle->has_loss = is_lost(saved, handle->ino);
         handle->was_synced = handle->locks != NULL;
         if (!fs_is_snapshot(handle->ino)) {
-            add_open_inode(arena, handle, saved);
+            add_open_inode(arena, handle, n_listed, saved);
         }
     }
     /* The kernel forgets an inode all at once, so its FORGET covers this count.
@@ -184,7 +209,6 @@ void fs_recover(struct arena *arena, Gabion__SavedMount *saved)
     for (size_t i = 0; i < saved->n_inode; i++) {
         saved->inode[i]->lookups++;
         saved->inode[i]->kernel_size = UINT64_MAX;
-        saved->inode[i]->was_owned = true;
         saved->inode[i]->attr_ms = SHARED_LEASE_TERM_MS;
         /* A rename in progress may have looked up that name. */
         saved->inode[i]->name_used_ms = saved->inode[i]->name[0] != '\0';

@@ -119,8 +119,8 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
     if (saved->refused_end != 0) {
         inode->pages.refused_from = saved->refused_from;
         inode->pages.refused_end = saved->refused_end;
-        inode->pages.refused_ms = now_ms;
     }
+    inode->pages.refused_ms = now_ms;
     inode->pages.was_exported = true;
     if (saved->content != NULL && saved->content->is_moving) {
         inode->name.is_moving = true;

@@ -75,7 +75,7 @@ struct inode_pages {
     /* The kernel may have unread pages in this range, whose READs were refused.
      */
     uint64_t refused_from, refused_end;
-    int64_t refused_ms HINT;       /* the last time */
+    int64_t refused_ms HINT;       /* the last time, or that of the load */
     uint32_t n_turns TRANSIENT;    /* that have ended */
     uint32_t n_awaited TRANSIENT;  /* jobs for which requests wait briefly */
     uint32_t n_raises TRANSIENT;   /* see inode_size_stamp() */

@@ -441,12 +441,15 @@ void inode_pages_drop_last(struct inode *inode, bool has_other_writers)
 
 /* A GETATTR is about to do the same. A thread that waits for the page of a READ
  * cannot be killed (see fusefs/guard.h), so the scanner prefers a quiet moment.
- * It must not cross a READ that is to lower the size either (inode_size.c). */
+ * It must not cross a READ that is to lower the size either (inode_size.c).
+ * After a crash, the kernel may hold one that this process has yet to see. */
 static bool is_due_locked(const struct inode_pages *pages)
 {
-    bool is_quiet = pages->n_reading == 0 &&
-                    (pages->refused_end == 0 ||
-                     clock_mono_ms() >= pages->refused_ms + REPEAT_MS);
+    bool may_be_read =
+        pages->refused_end != 0 || pages->kernel_size == UINT64_MAX;
+    bool is_quiet =
+        pages->n_reading == 0 &&
+        (!may_be_read || clock_mono_ms() >= pages->refused_ms + REPEAT_MS);
 
     return pages->n_getattrs == 0 &&
            (is_quiet || pages->n_scans_stale > SCANS_READING);

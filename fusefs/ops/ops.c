@@ -254,6 +254,9 @@ static void invalidate_data(void *context,
         ops->session, ops_node(ops->client, ino), (off_t)offset, (off_t)length);
 }
 
+/* The store leaves an empty page, which is charged to this process's control
+ * group. If a mapping changed that page, reclaim under version 1 of control
+ * groups could make this process wait for its own write-back. */
 static void raise_size(void *context, uint64_t ino, uint64_t size)
 {
     const struct ops_context *ops = context;
@@ -261,6 +264,7 @@ static void raise_size(void *context, uint64_t ino, uint64_t size)
     if (invalidate_attr(context, ino) == 0 && size > 0) {
         channel_raise_size(fuse_session_fd(ops->session),
                            ops_node(ops->client, ino), size);
+        invalidate_data(context, ino, size - 1, 1);
     }
 }
 

@@ -115,19 +115,21 @@ gabion trash restore /home/tree >/dev/null
 [ "$(find "$other/home/tree" -type f | wc -l)" = 3 ] || fail "only a part of the tree is back"
 
 echo "a read beyond a cut that waits during a crash gets no zeros"
-for _ in 1 2 3; do
+for size in 100 100 135268 135268 135268 135268; do
     n=$(n_served)
-    python3 - "$mnt/cut" "$other/cut" "$(cat "$pid_file")" <<'PROGRAM' || fail "a read has returned bytes beyond the end"
+    python3 - "$mnt/cut" "$other/cut" "$(cat "$pid_file")" "$size" <<'PROGRAM' || fail "a read has returned bytes beyond the end"
 import os, signal, sys, threading
-here, there, pid = sys.argv[1], sys.argv[2], int(sys.argv[3])
+here, there, pid, size = *sys.argv[1:3], *map(int, sys.argv[3:])
 with open(there, "wb") as file:
     file.write(b"x" * 200000)
 fd = os.open(here, os.O_RDONLY)
+if size > 135168:  # The READ is for the last page alone, and cannot be refused.
+    os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
 os.pread(fd, 1, 0)
-os.truncate(there, 100)
+os.truncate(there, size)
 os.kill(pid, signal.SIGSTOP)
 threading.Timer(0.1, os.kill, (pid, signal.SIGKILL)).start()
-assert os.sendfile(os.pipe()[1], fd, 135168, 500) == 0
+assert os.sendfile(os.pipe()[1], fd, 135168, 500) == max(size - 135168, 0)
 PROGRAM
     wait_until 60 has_served "$n" || fail "no successor serves"
 done
@@ -147,5 +149,25 @@ for n in {1..8}; do
     cmp "$work/film" "$other/$n"
 done
 [ -z "$memory_group" ] || [ "$(n_memory_kills)" = 0 ] || fail "the client has run out of memory"
+
+echo "no page of a mapping is charged to the client, which would wait for it in reclaim"
+[ -z "$memory_group" ] || python3 - "$mnt/log" "$other/log" "$memory_group" <<'PROGRAM' || fail "the client has the last page"
+import ctypes, mmap, os, sys
+def entry(path, index):
+    with open(path, "rb", buffering=0) as table:
+        return int.from_bytes(os.pread(table.fileno(), 8, 8 * index), sys.byteorder)
+def append(text):
+    with open(sys.argv[2], "ab") as there:
+        there.write(text * 100)
+append(b"a")
+with open(sys.argv[1], "r+b", buffering=0) as here:
+    assert here.read() == b"a" * 100
+    append(b"b")
+    view = mmap.mmap(here.fileno(), 0)
+view[199:200] = b"c"
+address = ctypes.addressof(ctypes.c_char.from_buffer(view))
+frame = entry("/proc/self/pagemap", address // mmap.PAGESIZE) % 2**55
+assert frame == 0 or entry("/proc/kpagecgroup", frame) != os.stat(sys.argv[3]).st_ino
+PROGRAM
 cluster umount "$mnt"
 loads=()
