@@ -38,9 +38,10 @@ enum reason {
     REASON_REPLY  /* it has replied as the leader */
 };
 
-/* One shard and its presumed leader. */
+/* One shard and its presumed leader. While the replicas move, the map lists the
+ * new ones, and an old one may still lead. That one follows the listed ones. */
 struct route {
-    struct node *replicas[REPLICAS_MAX] REBUILT; /* borrowed from the table */
+    struct node *replicas[REPLICAS_MAX + 1] REBUILT; /* borrowed */
     size_t n_replicas REBUILT;
     size_t leader REBUILT;              /* index into replicas */
     uint64_t leader_generation REBUILT; /* generation of the presumed leader */
@@ -239,10 +240,9 @@ uint64_t shard_routes_slots_version(struct shard_routes *routes)
 
 /* Whether the replica has failed recently and not replied since. */
 static bool has_just_failed(const struct route *route,
-                            size_t index,
+                            const struct node *node,
                             int64_t now_ms)
 {
-    const struct node *node = route->replicas[index];
     int64_t skip_ms = route->has_timed_out ? TIMED_OUT_SKIP_MS : SKIP_MS;
 
     return node->is_failing && now_ms - node->failed_ms < skip_ms;
@@ -271,7 +271,8 @@ static size_t next_replica(const struct route *route,
 
     for (size_t i = 0; i < route->n_replicas; i++) {
         shard.replicas[shard.n_replicas++] = route->replicas[i]->id;
-        search.failed |= (uint32_t)has_just_failed(route, i, now_ms) << i;
+        search.failed |=
+            (uint32_t)has_just_failed(route, route->replicas[i], now_ms) << i;
     }
     (void)leader_search_advance(
         &search, &shard,
@@ -293,8 +294,8 @@ static void skip_failed(struct route *route, int64_t now_ms)
 {
     size_t next = next_replica(route, 0, now_ms);
 
-    if (has_just_failed(route, route->leader, now_ms) &&
-        !has_just_failed(route, next, now_ms)) {
+    if (has_just_failed(route, route->replicas[route->leader], now_ms) &&
+        !has_just_failed(route, route->replicas[next], now_ms)) {
         set_leader(route, next, REASON_GUESS);
     }
 }
@@ -345,7 +346,8 @@ void shard_routes_replied(struct shard_routes *routes,
     route->has_timed_out = false;
     /* A reply that was delayed does not identify the current leader. */
     if (note_reply_locked(routes, target) != NULL &&
-        index < route->n_replicas &&
+        route->replicas[index] != NULL &&
+        route->replicas[index]->id == target->node &&
         (route->leader_generation == target->leader_generation ||
          route->reason != REASON_REPLY)) {
         set_leader(route, index, REASON_REPLY);
@@ -361,14 +363,25 @@ bool shard_routes_not_leader(struct shard_routes *routes,
 
     struct route *route = &routes->table.routes[target->shard];
     int64_t now_ms = clock_mono_ms();
+    struct node *hinted = find_node(&routes->table, leader);
+
+    if (route->replicas[route->leader]->id != target->node) {
+        return route->reason != REASON_GUESS; /* another call has moved on */
+    }
+    if (hinted != NULL && leader != target->node &&
+        find_replica(route, leader) == route->n_replicas &&
+        !has_just_failed(route, hinted, now_ms)) {
+        route->replicas[route->n_replicas] = hinted;
+        route->leader_generation += route->leader == route->n_replicas;
+        set_leader(route, route->n_replicas, REASON_HINT);
+        return true;
+    }
     size_t next = next_replica(route, leader, now_ms);
     bool is_hinted = route->replicas[next]->id == leader &&
                      leader != target->node &&
-                     !has_just_failed(route, next, now_ms);
+                     !has_just_failed(route, route->replicas[next], now_ms);
 
-    if (route->replicas[route->leader]->id == target->node) {
-        set_leader(route, next, is_hinted ? REASON_HINT : REASON_GUESS);
-    } /* otherwise another call has already moved on */
+    set_leader(route, next, is_hinted ? REASON_HINT : REASON_GUESS);
     return route->reason != REASON_GUESS;
 }
 

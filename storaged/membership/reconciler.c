@@ -4,9 +4,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/map/id_list.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "storaged/membership/group_step.h"
+#include "storaged/raft/log/raft_members.h"
 
 #define IDLE_MS 1000 /* poll interval */
 #define BUSY_MS 20   /* after a step */
@@ -25,6 +27,7 @@ struct attempt {
     struct reconciler *reconciler;
     const struct cluster_shard *shard;
     bool is_up[15];         /* by place in the map's list */
+    uint64_t complete[15];  /* the same: a standby that may vote, or 0 */
     struct group_step step; /* what has been chosen */
 };
 
@@ -47,7 +50,10 @@ static void assess_member(const struct raft_group *group,
     facts->is_caught_up[place] =
         config->is_up(config->context, member->node) &&
         raft_group_get_match(group, member->id, &match) == 0 && match > 0 &&
-        match + LAG_MAX >= status->last;
+        match + LAG_MAX >= status->last &&
+        (member->role == MEMBER_VOTER ||
+         id_list_has64(attempt->complete, attempt->shard->n_replicas,
+                       member->id));
 }
 
 static int perform(struct raft_group *group,
@@ -114,6 +120,23 @@ static void log_step(const struct attempt *attempt)
              attempt->step.member.id, attempt->step.member.node);
 }
 
+/* Whether the replica at `place` is a standby that has applied the log. If it
+ * voted earlier, an old replica could be deleted while the new one's database
+ * may still fail for lack of space. */
+static bool is_complete_standby(const struct attempt *attempt,
+                                const struct raft_view *view,
+                                size_t place)
+{
+    const struct reconciler_config *config = &attempt->reconciler->config;
+    const struct raft_member *member =
+        raft_members_find(&view->members, attempt->shard->replica_ids[place]);
+
+    return member != NULL && member->role != MEMBER_VOTER &&
+           attempt->is_up[place] &&
+           !config->is_catching_up(config->context, member->node,
+                                   attempt->shard->id);
+}
+
 /* Take a group's next step, if this node leads it and it differs from the map.
  * Returns the delay until the next check. */
 static int64_t reconcile(struct reconciler *reconciler,
@@ -133,6 +156,8 @@ static int64_t reconcile(struct reconciler *reconciler,
     for (size_t i = 0; i < shard->n_replicas; i++) {
         attempt.is_up[i] = shard->replicas[i] == config->node ||
                            config->is_up(config->context, shard->replicas[i]);
+        attempt.complete[i] =
+            is_complete_standby(&attempt, &view, i) ? shard->replica_ids[i] : 0;
     }
     rc = raft_node_call(config->raft, shard->id, take_step, &attempt);
     if (rc == 0) {

@@ -20,6 +20,9 @@ struct reconciler_config {
     struct cluster_map *(*map)(void *context);
     bool (*is_up)(void *context, uint32_t node);
 
+    /* Asks a node whether its replica has yet to apply the log. It blocks. */
+    bool (*is_catching_up)(void *context, uint32_t node, uint32_t shard);
+
     /* Returns nonzero if the shard's replica was recovered and is not in the
      * map yet. Until it is, the reconciler must not apply the map to that
      * shard. */

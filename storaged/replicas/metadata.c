@@ -8,6 +8,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/map/id_list.h"
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
 #include "common/feature.h"
@@ -438,6 +439,20 @@ static int room_of_followers_new(struct metadata *metadata)
     return follower_room_new(&config, &metadata->follower_room);
 }
 
+/* reconciler_config.is_catching_up. Without a reply, the log alone decides. */
+static bool is_catching_up(void *context, uint32_t node, uint32_t shard)
+{
+    struct metadata *metadata = context;
+    Gabion__RoomReply *reply;
+    bool is;
+
+    meta_space_query(metadata->room, &node, 1, &reply);
+    is = reply != NULL &&
+         id_list_has32(reply->catching_up, reply->n_catching_up, shard);
+    gabion__room_reply__free_unpacked(reply, NULL);
+    return is;
+}
+
 static int members_new(struct metadata *metadata,
                        struct reconciler **ret_reconciler)
 {
@@ -445,6 +460,7 @@ static int members_new(struct metadata *metadata,
                                         .node = metadata->config.node,
                                         .map = current_map,
                                         .is_up = is_up,
+                                        .is_catching_up = is_catching_up,
                                         .recovered = metadata_replica_recovered,
                                         .context = metadata };
 

@@ -140,7 +140,9 @@ static int read_matches(struct raft_group *group,
     return 0;
 }
 
-/* List the nodes of the voters that keep up. Returns their number. */
+/* List the nodes of the voters that keep up. If those are too few for a
+ * majority, list all that run, which may lag because they are nearly full.
+ * Returns their number. */
 static size_t list_current(struct follower_room *room,
                            uint32_t shard,
                            const struct raft_view *view,
@@ -159,10 +161,13 @@ static size_t list_current(struct follower_room *room,
     if (raft_node_call(config->raft, shard, read_matches, &followers) != 0) {
         return 0;
     }
-    for (size_t i = 0; i < view->n_voters; i++) {
-        if (followers.matches[i] >= progress->old &&
-            config->is_up(config->context, view->voters[i].node)) {
-            ret_nodes[n++] = view->voters[i].node;
+    for (int pass = 0; pass < 2 && n < view->n_needed; pass++) {
+        n = 0;
+        for (size_t i = 0; i < view->n_voters; i++) {
+            if ((pass > 0 || followers.matches[i] >= progress->old) &&
+                config->is_up(config->context, view->voters[i].node)) {
+                ret_nodes[n++] = view->voters[i].node;
+            }
         }
     }
     return n;

@@ -24,7 +24,12 @@ static void add_if_lagging(void *context, struct meta_service *service)
 {
     struct shard *shard = meta_service_shard(service);
     Gabion__RoomReply *reply = context;
+    struct raft_view view;
 
+    if (shard_view(shard, &view) != 0 ||
+        shard_applied(shard) < view.catch_up_index) {
+        reply->catching_up[reply->n_catching_up++] = shard_number(shard);
+    }
     if (shard_is_lagging(shard)) {
         reply->lagging[reply->n_lagging++] = shard_number(shard);
     }
@@ -39,6 +44,7 @@ static void handle_room(struct rpc_request *rpc, void *context)
     Gabion__RoomReply reply = GABION__ROOM_REPLY__INIT;
     uint32_t badly_linked[PLACEMENT_NODES_MAX];
     uint32_t lagging[META_SHARDS_MAX];
+    uint32_t catching_up[META_SHARDS_MAX];
     int rc = request->cluster == room->config.cluster ? 0 : -ESTALE;
 
     if (rc == 0) {
@@ -49,6 +55,7 @@ static void handle_room(struct rpc_request *rpc, void *context)
     reply.badly_linked = badly_linked;
     reply.n_badly_linked = link_view_list(room->config.links, badly_linked);
     reply.lagging = lagging;
+    reply.catching_up = catching_up;
     meta_router_visit(room->config.router, add_if_lagging, &reply);
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }

@@ -102,6 +102,25 @@ START_TEST(without_a_hint_replicas_take_turns)
 }
 END_TEST
 
+START_TEST(a_hint_leads_to_a_replica_that_the_map_no_longer_lists)
+{
+    struct shard_target target;
+
+    map.n_nodes++;
+    ck_assert_int_eq(shard_routes_set_map(routes, &map), 0);
+    target = pick(0);
+    ck_assert(shard_routes_not_leader(routes, &target, 4));
+    target = pick(0);
+    ck_assert_uint_eq(target.node, 4);
+    shard_routes_replied(routes, &target);
+    ck_assert_uint_eq(pick(0).node, 4);
+    shard_routes_failed(routes, &target);
+    target = pick(0);
+    ck_assert_uint_le(target.node, 3);
+    ck_assert(!shard_routes_not_leader(routes, &target, 4));
+}
+END_TEST
+
 START_TEST(a_late_refusal_does_not_undo_what_others_have_learnt)
 {
     struct shard_target first = pick(0);
@@ -300,6 +319,8 @@ int main(void)
     tcase_add_test(tcase, after_a_timeout_failed_replicas_are_soon_tried_again);
     tcase_add_test(tcase, the_preferred_leader_is_asked_until_it_refuses);
     tcase_add_test(tcase, without_a_hint_replicas_take_turns);
+    tcase_add_test(tcase,
+                   a_hint_leads_to_a_replica_that_the_map_no_longer_lists);
     tcase_add_test(tcase, a_late_refusal_does_not_undo_what_others_have_learnt);
     tcase_add_test(tcase, a_late_answer_does_not_undo_what_others_have_learnt);
     tcase_add_test(tcase, a_node_that_has_failed_is_shunned_for_a_moment);
