@@ -113,7 +113,8 @@ START_TEST(a_hint_leads_to_a_replica_that_the_map_no_longer_lists)
     target = pick(0);
     ck_assert_uint_eq(target.node, 4);
     shard_routes_replied(routes, &target);
-    ck_assert_uint_eq(pick(0).node, 4);
+    target = pick(0);
+    ck_assert_uint_eq(target.node, 4);
     shard_routes_failed(routes, &target);
     target = pick(0);
     ck_assert_uint_le(target.node, 3);
