@@ -23,19 +23,21 @@ struct copying {
     struct log_object *object; /* counted, or NULL: it receives the bytes */
 };
 
-/* Free the memory of the stripes that have been filled. */
+/* Free the memory of the stripes that have been filled. Those that have lost a
+ * node stay, because only the flush's own sync waits for it or replaces it. */
 static int shed(const struct copying *copying)
 {
     const struct pending *pending = &copying->item->file->flushing;
+    struct objio *objio = copying->flush->store->config.objio;
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < pending->n_objects; i++) {
         log_object_push(pending->objects[i], false);
         rc = log_object_wait(pending->objects[i], copying->flush->wait);
-        rc = rc != 0 ? rc
-                     : log_object_shed(
-                           pending->objects[i],
-                           objio_mark(copying->flush->store->config.objio));
+        if (rc == 0 && log_object_shed(pending->objects[i],
+                                       objio_mark(objio)) == -ETIMEDOUT) {
+            rc = -ETIMEDOUT;
+        }
     }
     return rc;
 }
