@@ -143,8 +143,13 @@ static int retire_metadata(const char *data,
     return rc;
 }
 
-/* The superblock keeps out a running node, and the disk of another cluster. */
-static int run_on_node(step_fn *step, const char *config, struct errmsg *msg)
+/* The superblock keeps out a running node, and the disk of another cluster.
+ * `witness` is the data directory of a node that the server has stopped, or
+ * NULL. */
+static int run_on_node(step_fn *step,
+                       const char *config,
+                       const char *witness,
+                       struct errmsg *msg)
 {
     struct superblock *superblock = NULL;
     struct cluster_map *conf = NULL;
@@ -167,6 +172,9 @@ static int run_on_node(step_fn *step, const char *config, struct errmsg *msg)
             .shards = "all",
             .file = stdout,
             .is_lossless = true,
+            .witness_dir = witness != NULL
+                               ? arena_printf(&arena, "%s/meta", witness)
+                               : NULL,
         };
 
         rc = step(options.data, &replicas, msg);
@@ -185,12 +193,12 @@ int server_step_main(int argc, char *const *argv)
 
     if (argc >= 3 && strcmp(argv[1], "print-cluster") == 0) {
         rc = print_cluster(argv + 2, &msg);
-    } else if (argc == 3 && strcmp(argv[1], "check-complete") == 0) {
-        rc = run_on_node(check_complete, argv[2], &msg);
-    } else if (argc == 3 && strcmp(argv[1], "take-over") == 0) {
-        rc = run_on_node(take_over, argv[2], &msg);
-    } else if (argc == 3 && strcmp(argv[1], "retire-metadata") == 0) {
-        rc = run_on_node(retire_metadata, argv[2], &msg);
+    } else if (argc >= 3 && strcmp(argv[1], "check-complete") == 0) {
+        rc = run_on_node(check_complete, argv[2], argv[3], &msg);
+    } else if (argc >= 3 && strcmp(argv[1], "take-over") == 0) {
+        rc = run_on_node(take_over, argv[2], argv[3], &msg);
+    } else if (argc >= 3 && strcmp(argv[1], "retire-metadata") == 0) {
+        rc = run_on_node(retire_metadata, argv[2], argv[3], &msg);
     } else {
         errmsg_set(&msg, "--server-step is for use by gabion server");
     }

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -18,10 +19,37 @@
 
 #define WAIT_MS 120000
 
-/* server_step_fn */
+/* A takeover cannot begin during a task. This is how long one may go on when a
+ * failure has left at most two disks. */
+#define AFTER_FAILURE_MS 10000
+
+struct wait {
+    struct server_task *task; /* borrowed */
+    size_t n_active;          /* at the start */
+};
+
+static size_t count_active(const struct server_disks *disks)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < disks->n; i++) {
+        n += disks->list[i].state == DISK_ACTIVE;
+    }
+    return n;
+}
+
+/* server_step_fn; the context is a struct wait, or NULL. */
 static int step(struct server_nodes *nodes, void *context)
 {
-    (void)context;
+    struct wait *wait = context;
+    size_t n_active = count_active(&nodes->disks);
+
+    if (wait != NULL && n_active < MIN(wait->n_active, 3)) {
+        wait->n_active = 0;
+        wait->task->deadline_ms =
+            MIN(wait->task->deadline_ms, clock_mono_ms() + AFTER_FAILURE_MS);
+        return -ERESTART;
+    }
     return server_nodes_have_failed(nodes) ? -ECHILD : server_nodes_poll(nodes);
 }
 
@@ -35,7 +63,9 @@ static int run_task(struct server_nodes *nodes,
         return -ENOENT;
     }
     task->deadline_ms = clock_mono_ms() + WAIT_MS;
-    return server_nodes_run_task(nodes, task, step, NULL, msg);
+    return server_nodes_run_task(
+        nodes, task, step, &(struct wait){ task, count_active(&nodes->disks) },
+        msg);
 }
 
 /* ------------------------------------------------------------ the new disk */
@@ -181,6 +211,7 @@ static int take_over(struct server_nodes *nodes,
                      const struct server_task *plan,
                      struct errmsg *msg)
 {
+    struct server_disk *witness = NULL;
     struct server_disk *disk;
     struct errmsg why = { "" };
     int decided;
@@ -189,8 +220,14 @@ static int take_over(struct server_nodes *nodes,
     if (plan->survivor == 0 || plan->has_taken_over) {
         return 0;
     }
-    rc = reopen(nodes, plan->survivor, &disk, msg);
+    rc = plan->witness != 0 ? reopen(nodes, plan->witness, &witness, msg) : 0;
+    if (rc == 0) {
+        rc = reopen(nodes, plan->survivor, &disk, msg);
+    }
     if (rc != 0) {
+        if (witness != NULL) {
+            (void)activate(nodes, witness, &why);
+        }
         return rc;
     }
     decided = server_history_begin_takeover(

@@ -87,6 +87,23 @@ static void advance(struct server_disks *disks, const char *history)
     disks->history = history;
 }
 
+/* The data directory of the newest other node that is stopped, or NULL. */
+static const char *find_witness(struct server_disks *disks,
+                                const struct server_disk *disk)
+{
+    const struct server_disk *found = NULL;
+
+    for (size_t i = 0; i < disks->n; i++) {
+        const struct server_disk *other = &disks->list[i];
+
+        if (other != disk && other->state == DISK_OPEN &&
+            other->node > (found != NULL ? found->node : 0)) {
+            found = other;
+        }
+    }
+    return found != NULL ? server_files_data(disks, found) : NULL;
+}
+
 static int run_step(struct server_disks *disks,
                     const struct server_disk *disk,
                     const char *step,
@@ -94,7 +111,7 @@ static int run_step(struct server_disks *disks,
 {
     const char *const words[] = { "--server-step", step,
                                   server_files_node_conf(&disks->arena, disk),
-                                  NULL };
+                                  find_witness(disks, disk), NULL };
 
     assert(disk->state == DISK_OPEN && disk->node != 0);
     return server_programs_run_tool(words, -1, msg);

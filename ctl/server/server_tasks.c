@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "cli/argument_values.h"
@@ -58,10 +59,41 @@ static bool is_pair(const struct task *task)
     return n == 2;
 }
 
+/* If a disk of a pair has failed while a third was joining, the shards in which
+ * that one has no vote yet cannot elect a leader. Returns it, or else 0. */
+static uint32_t find_witness(const struct task *task)
+{
+    const struct cluster_map *map = task->call.map;
+    uint32_t newest = 0;
+    size_t n_active = 0;
+    size_t n = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+        const struct server_disk *disk =
+            server_disks_find(task->disks, node->id);
+
+        if (!task_is_here(task, node)) {
+            return 0;
+        }
+        if (!is_bystander(map, node)) {
+            n++;
+            newest = MAX(newest, node->id);
+            n_active += disk != NULL && disk->state == DISK_ACTIVE &&
+                        node->id != task->shared->node;
+        }
+    }
+    return n == 3 && n_active == 2 && newest != task->shared->node &&
+                   !task_has_quorum(task, false)
+               ? newest
+               : 0;
+}
+
 /* task_condition_fn */
 static bool can_decide(const struct task *task, bool is_patient)
 {
-    return is_pair(task) || task_has_quorum(task, is_patient);
+    return is_pair(task) || task_has_quorum(task, is_patient) ||
+           (!is_patient && find_witness(task) != 0);
 }
 
 /* ------------------------------------------------------------------- disks */
@@ -102,7 +134,9 @@ static uint32_t find_partner(const struct task *task, uint32_t node)
     const struct cluster_map *map = task->call.map;
 
     for (size_t i = 0; i < map->n_nodes; i++) {
-        if (map->nodes[i].id != node && !is_bystander(map, &map->nodes[i]) &&
+        if (map->nodes[i].id != node &&
+            map->nodes[i].id != task->shared->witness &&
+            !is_bystander(map, &map->nodes[i]) &&
             !task_lacks_disk(task, &map->nodes[i])) {
             return map->nodes[i].id;
         }
@@ -149,7 +183,10 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
     state = &status->nodes[node - status->map->nodes];
     is_up = state->up || (disk != NULL && disk->state == DISK_ACTIVE);
     shared->is_working = is_up && !status_disks_blocks_pair(status, state);
-    shared->survivor = is_pair(task) ? find_partner(task, node->id) : 0;
+    shared->witness = is_up ? 0 : find_witness(task);
+    shared->survivor = is_pair(task) || shared->witness != 0
+                           ? find_partner(task, node->id)
+                           : 0;
     shared->has_taken_over = !is_up && has_one_voter(task);
     if (is_pair(task) && shared->survivor == 0 && !shared->is_copied) {
         errmsg_set(msg,

@@ -329,15 +329,36 @@ static int read_members(const struct raft_saved *saved,
     return 0;
 }
 
+/* Whether the witness is a member that has no entry which `saved` lacks. A new
+ * one may have yet to create its replica. */
+static bool is_behind(struct raft_log *witness,
+                      uint32_t shard,
+                      const struct raft_saved *saved,
+                      const struct raft_members *members)
+{
+    struct raft_saved other = { 0 };
+    int rc =
+        raft_log_load_outline(witness, shard, &other, &(struct errmsg){ "" });
+    bool is = rc == 0 && raft_members_find(members, other.replica) != NULL &&
+              (last_term(&other) != last_term(saved)
+                   ? last_term(&other) < last_term(saved)
+                   : last_index(&other) <= last_index(saved));
+
+    raft_saved_close(&other);
+    return is || (rc == -ENOENT && raft_members_voters(members) < members->n);
+}
+
 /* The other member needs no vote of this replica to promote a third one, or to
  * remove this one once the map does not list it. */
 static bool is_in_every_quorum(const struct raft_members *members,
                                uint64_t replica,
-                               bool is_listed)
+                               bool is_listed,
+                               bool has_witness)
 {
     const struct raft_member *self = raft_members_find(members, replica);
 
-    return self != NULL && self->role == MEMBER_VOTER && members->n <= 2 &&
+    return self != NULL && self->role == MEMBER_VOTER &&
+           members->n <= 2u + has_witness &&
            (is_listed || raft_members_voters(members) == 1);
 }
 
@@ -374,6 +395,7 @@ static int check_database(const struct recover *recover,
  * check_database() */
 static int check_replica(const struct recover *recover,
                          struct raft_log *log,
+                         struct raft_log *witness,
                          const struct cluster_shard *shard,
                          struct errmsg *msg)
 {
@@ -386,9 +408,11 @@ static int check_replica(const struct recover *recover,
     }
     rc = read_members(&saved, &members);
     if (rc == 0 &&
-        !is_in_every_quorum(&members, saved.replica,
-                            cluster_shard_replica_on(shard, recover->node) ==
-                                saved.replica)) {
+        !is_in_every_quorum(
+            &members, saved.replica,
+            cluster_shard_replica_on(shard, recover->node) == saved.replica,
+            witness != NULL &&
+                is_behind(witness, shard->id, &saved, &members))) {
         rc = -ENODATA;
     }
     if (rc == 0 && saved.snapshot.index > 0) {
@@ -398,22 +422,37 @@ static int check_replica(const struct recover *recover,
     return rc;
 }
 
+/* Opening would create a missing log, and hide its loss from the node. */
+static int open_log(const char *dir,
+                    uint64_t cluster,
+                    struct raft_log **ret_log,
+                    struct errmsg *msg)
+{
+    char *path = metadata_log_path(dir);
+    int rc = path == NULL ? -ENOMEM
+             : access(path, F_OK) == 0
+                 ? raft_log_open(path, cluster, ret_log, msg)
+                 : -errno;
+
+    free(path);
+    return rc;
+}
+
 int recover_check_lossless(const struct recover *recover,
                            const struct cluster_map *map,
                            struct errmsg *msg)
 {
+    struct raft_log *witness = NULL;
     struct raft_log *log = NULL;
-    char *path = metadata_log_path(recover->dir);
-    int rc = path != NULL ? 0 : -ENOMEM;
+    int rc = open_log(recover->dir, recover->cluster, &log, msg);
 
-    /* Opening would create a missing log, and hide its loss from the node. */
-    if (rc == 0) {
-        rc = access(path, F_OK) == 0
-                 ? raft_log_open(path, recover->cluster, &log, msg)
-                 : -errno;
+    if (rc == 0 && recover->witness_dir != NULL &&
+        open_log(recover->witness_dir, recover->cluster, &witness,
+                 &(struct errmsg){ "" }) != 0) {
+        witness = NULL;
     }
     for (size_t i = 0; i < map->n_shards && rc == 0; i++) {
-        rc = check_replica(recover, log, &map->shards[i], msg);
+        rc = check_replica(recover, log, witness, &map->shards[i], msg);
     }
     if (rc == -ENOENT || rc == -ENODATA) {
         errmsg_set(msg,
@@ -421,7 +460,7 @@ int recover_check_lossless(const struct recover *recover,
                    recover->node);
         rc = -ENODATA;
     }
+    raft_log_close(witness);
     raft_log_close(log);
-    free(path);
     return rc;
 }

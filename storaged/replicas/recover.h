@@ -27,6 +27,8 @@ struct recover {
     const char *shards;
     FILE *file;       /* receives the output */
     bool is_lossless; /* recover_check_lossless() has passed: skip fewer ids */
+    /* For that check: the directory `meta` of another stopped node, or NULL. */
+    const char *witness_dir;
 };
 
 /* Run the recovery. The node must not be running (superblock_open()).
@@ -37,7 +39,8 @@ MUST_CHECK int recover_run(const struct recover *recover, struct errmsg *msg);
 
 /* Check that a recovery of all shards of `map` would lose nothing, because no
  * entry can have been committed without this node: it is a voter of each group,
- * and none has more than two members. This reads all of each database that the
+ * and none has more than two members, apart from a third whose log is in
+ * `witness_dir` and is no newer. This reads all of each database that the
  * log could not rebuild. A recovery on another node goes unnoticed.
  *
  * Errors, described in `msg`: -ENODATA the node may lack committed entries;

@@ -132,7 +132,7 @@ head -c 1M /dev/urandom >"$work/cat"
 head -c 20M /dev/urandom >"$work/film"
 scenarios=("${@:2}")
 if [ $# -le 1 ]; then
-    scenarios=(1:add:power 2:copy:2 3:rebuild:power)
+    scenarios=(1:add:power 2:add:2 2:copy:2 3:rebuild:power)
     ! is_long_form || mapfile -t scenarios < <(list_all)
 fi
 for scenario in "${scenarios[@]}"; do
