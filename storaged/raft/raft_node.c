@@ -200,6 +200,14 @@ int raft_node_view(struct raft_node *node,
     return rc;
 }
 
+uint32_t raft_node_heard_leader(struct raft_node *node, uint32_t group)
+{
+    LOCK_GUARD(&node->table_lock);
+    return group < SHARDS_MAX && clock_mono_ms() < node->heard[group].until_ms
+               ? node->heard[group].node
+               : 0;
+}
+
 /* ----------------------------------------------------- leadership transfer */
 
 static int transfer(struct raft_group *group, uint64_t now_ms, void *context)

@@ -20,6 +20,7 @@
 #include <stddef.h>
 #include <sys/queue.h>
 
+#include "cluster/validate/validate.h"
 #include "common/log.h"
 #include "common/metrics.h"
 #include "common/thread/worker.h"
@@ -229,6 +230,11 @@ struct raft_node {
     struct node_replica **replicas; /* owned, by ascending group */
     size_t n_replicas;
     size_t replicas_capacity;
+    /* Guarded by table_lock, by group: see raft_node_heard_leader(). */
+    struct {
+        uint32_t node;
+        int64_t until_ms;
+    } heard[SHARDS_MAX];
 
     pthread_t thread; /* the raft thread */
 

@@ -100,6 +100,24 @@ static void send_all(struct raft_node *node)
 /* -------------------------------------------------------------------- inputs
  */
 
+/* A leader sends heartbeats more often. An older hint could lead in a circle.
+ */
+#define HEARD_MS 3000
+
+/* If the map lists only replicas that cannot run, as on full disks, callers
+ * have no other way to find the leader. */
+static void note_leader(struct raft_node *node,
+                        const Gabion__RaftMessage *message)
+{
+    if (message->group < SHARDS_MAX &&
+        (message->body_case == GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES ||
+         message->body_case == GABION__RAFT_MESSAGE__BODY_INSTALL_SNAPSHOT)) {
+        LOCK_GUARD(&node->table_lock);
+        node->heard[message->group].node = message->from_node;
+        node->heard[message->group].until_ms = clock_mono_ms() + HEARD_MS;
+    }
+}
+
 static void do_messages(struct raft_node *node, struct node_frame *frames)
 {
     while (frames != NULL) {
@@ -116,6 +134,8 @@ static void do_messages(struct raft_node *node, struct node_frame *frames)
                 replica_after(replica, raft_group_receive(
                                            replica->raft,
                                            replica_now_ms(replica), message));
+            } else {
+                note_leader(node, message);
             }
         }
         gabion__raft_frame__free_unpacked(item->frame, NULL);

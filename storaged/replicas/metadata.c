@@ -210,10 +210,19 @@ static int watch_new(struct metadata *metadata)
     return node_watch_new(&config, &metadata->watch);
 }
 
+/* meta_router_hint */
+static uint32_t hint_leader(void *context, uint32_t shard)
+{
+    struct raft_node *raft = raft_get(context);
+
+    return raft != NULL ? raft_node_heard_leader(raft, shard) : 0;
+}
+
 static int parts_new(struct metadata *metadata, struct errmsg *msg)
 {
     const struct metadata_config *config = &metadata->config;
-    int rc = meta_router_new(config->map->id, &metadata->router);
+    int rc = meta_router_new(config->map->id, hint_leader, metadata,
+                             &metadata->router);
 
     if (rc == 0) {
         rc = connections_new(metadata);
@@ -430,6 +439,7 @@ static int room_of_followers_new(struct metadata *metadata)
     const struct follower_room_config config = {
         .raft = metadata->raft,
         .space = metadata->room,
+        .map = current_map,
         .reserve = metadata->config.reserve,
         .is_up = is_up,
         .has_refuge = has_refuge,

@@ -4,7 +4,9 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/clock.h"
 #include "common/sorted.h"
 #include "common/thread/lock_guard.h"
@@ -32,6 +34,9 @@
 #define LAG_MS 1000
 
 #define PAUSE_MS 10
+
+/* A follower stores an op in its log, in its WAL and in its database. */
+#define COPIES 3u
 
 struct room_size {
     uint64_t known;
@@ -98,7 +103,7 @@ int follower_room_take(struct follower_room *room,
     if (size > 0 && account->taken + size > account->room.known) {
         rc = refuse(account, size, now_ms);
     } else {
-        account->taken += size + granted_size;
+        account->taken += COPIES * (size + granted_size);
     }
     if (!account->is_due &&
         (rc == -EAGAIN || now_ms - account->queried_ms >= REFRESH_MS ||
@@ -173,6 +178,32 @@ static size_t list_current(struct follower_room *room,
     return n;
 }
 
+/* The room that a majority of the replicas in the map may have. While replicas
+ * move, the old ones can be a majority of the voters. Ops must not fill the
+ * disks of the new ones then, which other shards may need too. */
+static uint64_t find_listed_room(const struct follower_room *room,
+                                 uint32_t shard,
+                                 const uint32_t *nodes,
+                                 Gabion__RoomReply *const *replies,
+                                 size_t n_nodes)
+{
+    struct cluster_map *map = room->config.map(room->config.context);
+    uint64_t sizes[RAFT_MEMBERS_MAX];
+    size_t n_spare = 0;
+    size_t n = 0;
+
+    for (size_t i = 0; i < n_nodes && shard < map->n_shards; i++) {
+        n_spare = map->shards[shard].n_replicas / 2;
+        if (replies[i] != NULL &&
+            cluster_shard_replica_on(&map->shards[shard], nodes[i]) != 0) {
+            sizes[n++] = replies[i]->available;
+        }
+    }
+    cluster_map_unref(map);
+    SORT(sizes, n, by_u64);
+    return n > n_spare ? sizes[n_spare] : UINT64_MAX;
+}
+
 /* Without the replies of a majority the room is unknown. Ops must then wait for
  * the nodes, and not fail. */
 static struct room_size query(struct follower_room *room, uint32_t shard)
@@ -181,6 +212,7 @@ static struct room_size query(struct follower_room *room, uint32_t shard)
     uint64_t sizes[RAFT_MEMBERS_MAX];
     uint32_t nodes[RAFT_MEMBERS_MAX];
     struct raft_view view;
+    uint64_t listed_size;
     size_t n_nodes;
     size_t n = 0;
 
@@ -193,6 +225,7 @@ static struct room_size query(struct follower_room *room, uint32_t shard)
         return unlimited;
     }
     meta_space_query(room->config.space, nodes, n_nodes, replies);
+    listed_size = find_listed_room(room, shard, nodes, replies, n_nodes);
     for (size_t i = 0; i < n_nodes; i++) {
         if (replies[i] != NULL) {
             sizes[n++] = replies[i]->available;
@@ -207,7 +240,7 @@ static struct room_size query(struct follower_room *room, uint32_t shard)
         sizes[i] = UINT64_MAX;
     }
     return (
-        struct room_size){ sizes[n - view.n_needed],
+        struct room_size){ MIN(sizes[n - view.n_needed], listed_size),
                            room->config.has_refuge(room->config.context, &view)
                                ? UINT64_MAX
                                : sizes[view.n_voters - view.n_needed] };

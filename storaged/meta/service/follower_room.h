@@ -14,6 +14,7 @@
 
 #include "common/err.h"
 
+struct cluster_map;
 struct follower_room;
 struct meta_space;
 struct raft_node;
@@ -23,6 +24,7 @@ struct follower_room_config {
     struct raft_node *raft;   /* borrowed */
     struct meta_space *space; /* borrowed */
     uint64_t reserve;         /* this node's; the others' is assumed similar */
+    struct cluster_map *(*map)(void *context); /* returns a new reference */
     bool (*is_up)(void *context, uint32_t node);
     /* Whether a node that is no voter could take the replica of a full one. */
     bool (*has_refuge)(void *context, const struct raft_view *view);

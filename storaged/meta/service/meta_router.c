@@ -10,6 +10,8 @@
 
 struct meta_router {
     uint64_t cluster;
+    meta_router_hint *hint;
+    void *context;         /* borrowed, for `hint` */
     pthread_rwlock_t lock; /* guards services; held while one is handed a
                               request, which takes microseconds */
     struct meta_service *services[META_SHARDS_MAX]; /* borrowed, or NULL */
@@ -32,7 +34,7 @@ static void handle(struct rpc_request *rpc, void *context)
     }
     (void)pthread_rwlock_unlock(&router->lock);
     if (service == NULL) {
-        meta_reply_not_leader(rpc, 0);
+        meta_reply_not_leader(rpc, router->hint(router->context, shard));
     }
 }
 
@@ -46,6 +48,7 @@ static void route_heartbeat(void *context, struct meta_heartbeat *heartbeat)
         meta_service_heartbeat(router->services[shard], heartbeat);
     } else {
         meta_heartbeat_run(NULL, heartbeat);
+        heartbeat->reply.leader = router->hint(router->context, shard);
     }
     (void)pthread_rwlock_unlock(&router->lock);
 }
@@ -59,7 +62,10 @@ static void handle_node_heartbeat(struct rpc_request *rpc, void *context)
     }
 }
 
-int meta_router_new(uint64_t cluster, struct meta_router **ret_router)
+int meta_router_new(uint64_t cluster,
+                    meta_router_hint *hint,
+                    void *context,
+                    struct meta_router **ret_router)
 {
     struct meta_router *router = calloc(1, sizeof *router);
 
@@ -67,6 +73,8 @@ int meta_router_new(uint64_t cluster, struct meta_router **ret_router)
         return -ENOMEM;
     }
     router->cluster = cluster;
+    router->hint = hint;
+    router->context = context;
     (void)pthread_rwlock_init(&router->lock, NULL);
     *ret_router = router;
     return 0;

@@ -15,8 +15,13 @@
 
 struct meta_router;
 
-/* Errors: -ENOMEM */
+/* The presumed leader of a shard that has no service here, or 0. */
+typedef uint32_t meta_router_hint(void *context, uint32_t shard);
+
+/* `context` is borrowed. Errors: -ENOMEM */
 MUST_CHECK int meta_router_new(uint64_t cluster,
+                               meta_router_hint *hint,
+                               void *context,
                                struct meta_router **ret_router);
 void meta_router_free(struct meta_router *router); /* NULL is allowed */
 

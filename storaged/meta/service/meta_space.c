@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -20,12 +21,15 @@ struct meta_space {
 
 /* ---------------------------------------------------------------- replying */
 
-static void add_if_lagging(void *context, struct meta_service *service)
+static void add_shard(void *context, struct meta_service *service)
 {
     struct shard *shard = meta_service_shard(service);
     Gabion__RoomReply *reply = context;
+    /* It will be stored in the WAL, and then in the database. */
+    uint64_t owed = 2 * shard_backlog_size(shard);
     struct raft_view view;
 
+    reply->available -= MIN(owed, reply->available);
     if (shard_view(shard, &view) != 0 ||
         shard_applied(shard) < view.catch_up_index) {
         reply->catching_up[reply->n_catching_up++] = shard_number(shard);
@@ -56,7 +60,7 @@ static void handle_room(struct rpc_request *rpc, void *context)
     reply.n_badly_linked = link_view_list(room->config.links, badly_linked);
     reply.lagging = lagging;
     reply.catching_up = catching_up;
-    meta_router_visit(room->config.router, add_if_lagging, &reply);
+    meta_router_visit(room->config.router, add_shard, &reply);
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 

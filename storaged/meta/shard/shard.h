@@ -268,6 +268,9 @@ uint32_t shard_leader_node(struct shard *shard);
  * would keep requests waiting. */
 bool shard_is_lagging(struct shard *shard);
 
+/* The bytes of the entries that wait to be applied. */
+uint64_t shard_backlog_size(struct shard *shard);
+
 uint32_t shard_number(const struct shard *shard);
 
 /* Index of the last entry applied. */

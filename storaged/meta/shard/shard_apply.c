@@ -134,6 +134,12 @@ bool shard_is_lagging(struct shard *shard)
            shard->committed_bytes > GATHER_BYTES;
 }
 
+uint64_t shard_backlog_size(struct shard *shard)
+{
+    LOCK_GUARD(&shard->lock);
+    return shard->committed_bytes;
+}
+
 /* The group may deliver more entries before it learns of the failure. */
 void shard_fail(struct shard *shard, const char *why)
 {
