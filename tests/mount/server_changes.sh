@@ -103,7 +103,11 @@ follow_advice() {
         new_disk "$path" $SIZE
     fi
     echo "    $advice"
-    gabion "${words[@]}" >"$work/advised" 2>&1 || ! status_has "$advice'" || fail "the advice fails: $(cat "$work/advised")"
+    if ! gabion "${words[@]}" >"$work/advised" 2>&1; then
+        ! status_has "$advice'" || fail "the advice fails: $(cat "$work/advised")"
+        echo "    no longer advised: $(tail -n 1 "$work/advised")"
+        [ "${words[1]}" != replace ] || unplug "$path"
+    fi
     return 1
 }
 

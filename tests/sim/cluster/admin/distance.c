@@ -38,6 +38,7 @@ void distance_begin(void)
         };
         network_add_fault(&links[n_links]);
     }
+    network_tune_buffers();
     report_count("fault.distance");
 }
 

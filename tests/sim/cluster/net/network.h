@@ -25,6 +25,9 @@ struct link_fault {
 void network_add_fault(struct link_fault *fault);
 void network_remove_fault(struct link_fault *fault);
 
+/* Give all sockets the buffers to which Linux grows them on a long path. */
+void network_tune_buffers(void);
+
 /* For a branch: remove the faults of all links and connections. */
 void network_end_all_faults(void);
 

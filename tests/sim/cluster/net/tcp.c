@@ -18,6 +18,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/run/report.h"
 
 #define IDLE_NS_DEFAULT (7200 * SECOND)
@@ -28,6 +29,21 @@
 
 static struct rng rng;
 static size_t buffer_size; /* 0: not chosen yet */
+
+/* The default maximum of tcp_wmem. */
+#define TUNED_SIZE ((size_t)4 << 20)
+
+static bool is_tuned;
+
+void network_tune_buffers(void)
+{
+    is_tuned = true;
+}
+
+static size_t capacity(void)
+{
+    return is_tuned ? TUNED_SIZE : buffer_size;
+}
 
 static struct tcp *peer_socket(const struct tcp *tcp)
 {
@@ -120,7 +136,7 @@ void tcp_apply_options(struct tcp *tcp)
 /* Like Linux, a socket waits until a good part of its buffer is free. */
 static bool has_room(const struct tcp *tcp)
 {
-    return buffer_size - tcp->n_queued >= buffer_size / 3;
+    return capacity() - tcp->n_queued >= capacity() / 3;
 }
 
 static void send_slice(const struct tcp *tcp, grpc_slice slice)
@@ -162,7 +178,7 @@ ssize_t tcp_send(struct tcp *tcp, const struct iovec *parts, size_t n_parts)
     for (size_t i = 0; i < n_parts; i++) {
         size += parts[i].iov_len;
     }
-    size = MIN(size, buffer_size - tcp->n_queued);
+    size = MIN(size, capacity() - tcp->n_queued);
     assert(size > 0);
     slice = grpc_slice_malloc(size);
     for (size_t at = 0; at < size; parts++) {
