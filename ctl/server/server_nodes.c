@@ -17,6 +17,7 @@
 #include "ctl/server/server_state.h"
 
 #define PROBE_MS 2000
+#define RETRY_MS 20000 /* for disks that are left out, while no node runs */
 
 /* A disk that the server has continued without needs new replicas. If those
  * filled it at once, the other disk would have to take over again. */
@@ -255,6 +256,14 @@ int server_nodes_poll(struct server_nodes *nodes)
     }
     if (nodes->hold_until_ms != 0 && clock_mono_ms() >= nodes->hold_until_ms) {
         nodes->hold_until_ms = 0;
+        server_nodes_retry(nodes);
+    }
+    /* A disk may have been mounted again between two probes. Without a node,
+     * not even `gabion status` could say why it is out. */
+    if (!server_nodes_have_failed(nodes)) {
+        nodes->retry_ms = clock_mono_ms() + RETRY_MS;
+    } else if (clock_mono_ms() >= nodes->retry_ms) {
+        nodes->retry_ms = clock_mono_ms() + RETRY_MS;
         server_nodes_retry(nodes);
     }
     return rc;

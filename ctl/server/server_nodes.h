@@ -23,7 +23,8 @@ struct server_nodes {
     struct children children;
     struct server_node list[HOST_DISKS_MAX]; /* by the index of the disk */
     int64_t hold_until_ms; /* no failed disk is taken into use before */
-    unsigned n_changes;    /* rises whenever a node is added or removed */
+    int64_t retry_ms;
+    unsigned n_changes; /* rises whenever a node is added or removed */
 };
 
 /* Add and remove nodes to match the states of the disks. */

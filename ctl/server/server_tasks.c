@@ -61,7 +61,7 @@ static bool is_pair(const struct task *task)
 
 /* If a disk of a pair has failed while a third was joining, the shards in which
  * that one has no vote yet cannot elect a leader. Returns it, or else 0. */
-static uint32_t find_witness(const struct task *task)
+static uint32_t find_joining(const struct task *task)
 {
     const struct cluster_map *map = task->call.map;
     uint32_t newest = 0;
@@ -89,11 +89,30 @@ static uint32_t find_witness(const struct task *task)
                : 0;
 }
 
+/* A running node that a pair is about to do without, or 0. It may still be a
+ * member of some groups. */
+static uint32_t find_leaving(const struct task *task)
+{
+    const struct cluster_map *map = task->call.map;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct server_disk *disk =
+            server_disks_find(task->disks, map->nodes[i].id);
+
+        if (is_bystander(map, &map->nodes[i]) &&
+            map->nodes[i].incarnation != 0 && disk != NULL &&
+            disk->state == DISK_ACTIVE) {
+            return disk->node;
+        }
+    }
+    return 0;
+}
+
 /* task_condition_fn */
 static bool can_decide(const struct task *task, bool is_patient)
 {
     return is_pair(task) || task_has_quorum(task, is_patient) ||
-           (!is_patient && find_witness(task) != 0);
+           (!is_patient && find_joining(task) != 0);
 }
 
 /* ------------------------------------------------------------------- disks */
@@ -183,7 +202,9 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
     state = &status->nodes[node - status->map->nodes];
     is_up = state->up || (disk != NULL && disk->state == DISK_ACTIVE);
     shared->is_working = is_up && !status_disks_blocks_pair(status, state);
-    shared->witness = is_up ? 0 : find_witness(task);
+    shared->witness = is_up           ? 0
+                      : is_pair(task) ? find_leaving(task)
+                                      : find_joining(task);
     shared->survivor = is_pair(task) || shared->witness != 0
                            ? find_partner(task, node->id)
                            : 0;

@@ -54,7 +54,7 @@ struct server_task {
     uint16_t port;       /* of `node` */
     bool is_working;     /* `node` is up, and has its metadata */
     uint32_t survivor;   /* the other node of a pair; 0: none */
-    uint32_t witness;    /* a third node that was joining the pair; 0: none */
+    uint32_t witness;    /* a third node that joins or leaves; 0: none */
     bool has_taken_over; /* the survivor is the only voter of all shards */
     bool is_single;      /* TASK_ADD: see change_check_is_single() */
     bool has_snapshots;  /* TASK_ADD */
