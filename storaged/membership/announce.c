@@ -143,12 +143,16 @@ bool announce_run(struct announce *announce, const struct cluster_map *map)
     check_address(announce, map);
     if (is_registered(announce, map)) {
         announce->last_error = 0;
+        announce->was_accepted = false;
         return false;
     }
     rc = call_leader(announce, map);
-    if (rc == -EHOSTUNREACH && announce->offer_map != NULL) {
+    /* A hint may have led to a leader that this map does not know. */
+    if ((rc == -EHOSTUNREACH || announce->was_accepted) &&
+        announce->offer_map != NULL) {
         search_newer_map(announce, map);
     }
+    announce->was_accepted = rc == 0;
     if (rc == 0) {
         log_info("announced to the cluster node=%" PRIu32
                  " incarnation=%016" PRIx64 " address=%s",

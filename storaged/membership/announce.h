@@ -27,6 +27,7 @@ struct announce {
     size_t n_searched;      /* private: nodes queried for a newer map */
     size_t n_searched_conf; /* private: those of `conf` that were considered */
     bool is_displaced;      /* private: `displaced` has been called */
+    bool was_accepted;      /* the last announcement */
     int last_error;         /* private: the last error logged; 0: none */
 };
 

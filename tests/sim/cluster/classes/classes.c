@@ -53,6 +53,7 @@ static char *is_spill_right(const struct claim *claim,
 {
     (void)census;
     (void)context;
+    room_refill();
     return claim->classes[CLASS_SSD].is_spilling == must_spill() ||
                    room_is_exhausted()
                ? NULL

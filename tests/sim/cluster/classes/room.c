@@ -77,6 +77,18 @@ void room_set_level(enum sim_class class, enum level level, struct rng *rng)
     }
 }
 
+void room_refill(void)
+{
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        struct disk *disk = sim_cluster.nodes[i].disk;
+
+        if (shortages[i] != NULL &&
+            disk_available(disk) > room_reserve() + HEADROOM / 2) {
+            disk_leave(disk, room_reserve() + HEADROOM / 2);
+        }
+    }
+}
+
 /* The number of running nodes of the class or a slower one that have `size`
  * bytes free. */
 static unsigned count_with(enum sim_class class, uint64_t size)

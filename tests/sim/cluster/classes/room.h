@@ -51,3 +51,7 @@ enum prospect room_for_blocks(const struct tier *tier);
 
 /* For a change that adds metadata. */
 enum prospect room_for_metadata(void);
+
+/* Take the space that deleted replicas have freed on disks that are to be tight
+ * or full. */
+void room_refill(void);
