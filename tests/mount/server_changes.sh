@@ -98,15 +98,14 @@ follow_advice() {
     read -ra words <<<"${advice#gabion }"
     path=${words[2]}
     if [ "${words[1]}" = replace ]; then
-        ! mountpoint -q "$path" || return 1 # "mount it again" has been followed
+        ! compgen -G "$path/node-*" >/dev/null || return 1 # "mount it again" has been followed
         [ "${words[3]:-}" != --yes ] || return 1
-        new_disk "$path" $SIZE
+        mountpoint -q "$path" || new_disk "$path" $SIZE
     fi
     echo "    $advice"
     if ! gabion "${words[@]}" >"$work/advised" 2>&1; then
         ! status_has "$advice'" || fail "the advice fails: $(cat "$work/advised")"
         echo "    no longer advised: $(tail -n 1 "$work/advised")"
-        [ "${words[1]}" != replace ] || unplug "$path"
     fi
     return 1
 }
