@@ -21,7 +21,7 @@ struct open_file {
     struct knode *knode; /* counted; NULL: the descriptor is free */
     int flags;
     struct fuse_open_out opened;
-    int64_t opened_ns;    /* 0: that call has created the file */
+    int64_t opened_ns;    /* with CREATE or TMPFILE: when the call began */
     uint64_t flock_owner; /* 0: flock(2) has not been called */
 };
 

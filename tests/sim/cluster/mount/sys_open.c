@@ -111,7 +111,8 @@ int open_file_init(struct program *program,
     struct place place;
     int rc;
 
-    *ret_file = (struct open_file){ .flags = flags | KERNEL_O_LARGEFILE };
+    *ret_file = (struct open_file){ .flags = flags | KERNEL_O_LARGEFILE,
+                                    .opened_ns = now_ns() };
     if (is_tmpfile(flags)) {
         place = (struct place){ .name = "/" };
         rc = walk_path(program, path, &place.parent);
