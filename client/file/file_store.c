@@ -52,12 +52,17 @@ static struct flush_result commit_due(struct file_store *store,
 
 static void log_failure(struct file_store *store, struct flush_result result)
 {
-    int rc = result.outcome == FLUSH_STALLED ? -EHOSTUNREACH : result.error;
     uint64_t dropped;
 
-    if (log_limit_allow(&store->flush_limit, LOG_PERIOD_MS, &dropped)) {
-        log_warn("data writeback failed error=\"%s\" more=%llu", err_text(rc),
+    if (!log_limit_allow(&store->flush_limit, LOG_PERIOD_MS, &dropped)) {
+        return;
+    }
+    if (result.outcome == FLUSH_STALLED) {
+        log_warn("data writeback is delayed, waiting for nodes more=%llu",
                  (unsigned long long)dropped);
+    } else {
+        log_warn("data writeback failed error=\"%s\" more=%llu",
+                 err_text(result.error), (unsigned long long)dropped);
     }
 }
 

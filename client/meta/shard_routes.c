@@ -21,6 +21,10 @@
  * tried those nodes themselves (shard_routes_is_hopeless()). */
 #define TIMED_OUT_SKIP_MS 100
 
+/* The same if another node names it as the leader. Only one connection may have
+ * failed. */
+#define NAMED_SKIP_MS 250
+
 /* A node that has replicas. */
 struct node {
     uint32_t id REBUILT;
@@ -28,6 +32,7 @@ struct node {
     /* Its last reply, on the routes' clock; 0: never. */
     uint64_t reply_stamp REBUILT;
     bool is_failing REBUILT;   /* timed out, and has not replied since */
+    bool is_named REBUILT;     /* as the leader, well after that */
     int64_t failed_ms REBUILT; /* its last timeout; clock_mono_ms() */
 };
 
@@ -245,7 +250,8 @@ static bool has_just_failed(const struct route *route,
 {
     int64_t skip_ms = route->has_timed_out ? TIMED_OUT_SKIP_MS : SKIP_MS;
 
-    return node->is_failing && now_ms - node->failed_ms < skip_ms;
+    return node->is_failing && !node->is_named &&
+           now_ms - node->failed_ms < skip_ms;
 }
 
 /* Index of the replica on that node; n_replicas if there is none. */
@@ -365,6 +371,9 @@ bool shard_routes_not_leader(struct shard_routes *routes,
     int64_t now_ms = clock_mono_ms();
     struct node *hinted = find_node(&routes->table, leader);
 
+    if (hinted != NULL && now_ms - hinted->failed_ms >= NAMED_SKIP_MS) {
+        hinted->is_named = true;
+    }
     if (route->replicas[route->leader]->id != target->node) {
         return route->reason != REASON_GUESS; /* another call has moved on */
     }
@@ -395,6 +404,7 @@ void shard_routes_failed(struct shard_routes *routes,
 
     if (node != NULL && node->reply_stamp < target->request_stamp) {
         node->is_failing = true;
+        node->is_named = false;
         node->failed_ms = now_ms;
     }
     if (route->replicas[route->leader]->id == target->node) {

@@ -227,10 +227,17 @@ static void start_batch(struct rpc_exchange *exchange)
 
 static void run_event(struct rpc_event *event, bool is_ok);
 
-static bool is_long_poll(const struct rpc_call *call)
+/* The field `wait_ms` of a long poll, or NULL. */
+static const uint32_t *find_wait(const struct rpc_call *call)
 {
-    return protobuf_c_message_descriptor_get_field_by_name(
-               call->method->request_type, "wait_ms") != NULL;
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field_by_name(
+            call->method->request_type, "wait_ms");
+
+    assert(field == NULL || field->type == PROTOBUF_C_TYPE_UINT32);
+    return field != NULL
+               ? (const void *)((const char *)call->request + field->offset)
+               : NULL;
 }
 
 /* Returns whether the call has begun on an express connection. An error shows
@@ -291,6 +298,7 @@ static int try_start(struct rpc_queue *queue,
                      struct rpc_call *call)
 {
     struct rpc_call_impl *impl = calloc(1, sizeof *impl);
+    const uint32_t *wait_ms = find_wait(call);
     int rc;
 
     assert(call->request->descriptor == call->method->request_type);
@@ -316,7 +324,8 @@ static int try_start(struct rpc_queue *queue,
         .method = impl->relay != NULL ? RPC_FORWARD_METHOD : call->method->path,
         .cq = queue->cq,
         .deadline_ms = extend_deadline(call->deadline_ms, peer),
-        .is_prompt = !is_long_poll(call),
+        .is_prompt = wait_ms == NULL,
+        .held_ms = wait_ms != NULL ? *wait_ms : 0,
         .start = start_batch
     };
     rc = enter_queue(queue, impl);

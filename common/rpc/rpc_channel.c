@@ -15,8 +15,8 @@
  * waited for half of that. It then has as long again to reply. */
 #define PROBE_MS 2000
 
-/* A call that is no long poll, or a busy stream, waits only so long for a
- * probe. */
+/* A call whose reply is due, or a busy stream, waits only so long for a probe.
+ */
 #define HURRIED_PROBE_MS 750
 
 /* Probes are due at multiples of this, so that channels share wake-ups. */
@@ -71,6 +71,11 @@ static void create_call(struct rpc_exchange *exchange)
                                    server_deadline_ms(exchange));
 }
 
+int64_t rpc_channel_next_probe_ms(const struct rpc_channel *channel)
+{
+    return channel->probe == NULL ? channel->probe_ms : INT64_MAX;
+}
+
 int64_t rpc_channel_add(struct rpc_channel *channel,
                         struct rpc_exchange *exchange,
                         int64_t now_ms)
@@ -91,12 +96,18 @@ int64_t rpc_channel_add(struct rpc_channel *channel,
          exchange->start == NULL)) {
         create_call(exchange);
     }
-    if (channel->probe_ms != INT64_MAX || channel->close_reason != NULL) {
+    if (channel->close_reason != NULL) {
         return exchange->deadline_ms;
     }
-    channel->probe_ms =
-        on_grid(MAX(channel->replied_ms + PROBE_MS, now_ms + PROBE_MS / 2));
-    return MIN(exchange->deadline_ms, channel->probe_ms);
+    if (channel->probe_ms == INT64_MAX) {
+        channel->probe_ms =
+            on_grid(MAX(channel->replied_ms + PROBE_MS, now_ms + PROBE_MS / 2));
+    }
+    if (exchange->wire == NULL) {
+        channel->is_owed = true;
+        (void)rpc_channel_hurry(channel, now_ms + exchange->held_ms);
+    }
+    return MIN(exchange->deadline_ms, rpc_channel_next_probe_ms(channel));
 }
 
 int64_t rpc_channel_hurry(struct rpc_channel *channel, int64_t now_ms)
@@ -112,6 +123,8 @@ int64_t rpc_channel_hurry(struct rpc_channel *channel, int64_t now_ms)
 /* Begin a new period of waiting at `ms`, if any exchange is left. */
 static void note_reply(struct rpc_channel *channel, int64_t ms)
 {
+    const struct rpc_exchange *exchange;
+
     rpc_probe_free(channel->probe);
     channel->probe = NULL;
     channel->replied_ms = ms;
@@ -119,6 +132,14 @@ static void note_reply(struct rpc_channel *channel, int64_t ms)
         channel->n_exchanges > 0 && channel->close_reason == NULL
             ? on_grid(ms + PROBE_MS)
             : INT64_MAX;
+    channel->is_owed = false;
+    TAILQ_FOREACH (exchange, &channel->exchanges, link) {
+        if (exchange->wire == NULL) {
+            channel->is_owed = true;
+            (void)rpc_channel_hurry(
+                channel, MAX(ms, exchange->begin_ms + exchange->held_ms));
+        }
+    }
 }
 
 /* Callers cancel a call that seems stuck before its wire counts as stalled. The
@@ -144,20 +165,21 @@ bool rpc_channel_fall_back(struct rpc_exchange *exchange)
         return false;
     }
     return_wire(exchange, clock_mono_ms());
+    exchange->channel->is_owed = true;
+    (void)rpc_channel_hurry(exchange->channel, clock_mono_ms());
     create_call(exchange);
     exchange->start(exchange);
     return true;
 }
 
 /* A reply on a wire says nothing about the connection on which other exchanges
- * wait. But on a saturated link, a probe would wait too long behind their
- * blocks. */
+ * wait, or have waited in vain. But on a saturated link, a probe would wait too
+ * long behind their blocks. */
 static bool replaces_probe(const struct rpc_exchange *exchange, int64_t now_ms)
 {
     const struct rpc_channel *channel = exchange->channel;
 
-    return exchange->wire == NULL ||
-           channel->n_exchanges == channel->express.n_lent ||
+    return exchange->wire == NULL || !channel->is_owed ||
            (channel->express.is_bulk &&
             now_ms >= exchange->begin_ms + SATURATED_MS);
 }

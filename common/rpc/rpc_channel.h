@@ -22,6 +22,7 @@ struct rpc_exchange {
     grpc_completion_queue *cq; /* borrowed */
     int64_t deadline_ms;       /* INT64_MAX: none */
     bool is_prompt;            /* a call that is no long poll */
+    int64_t held_ms;           /* by the server, at most; INT32_MAX: a stream */
     /* Start the batch of an exchange that had to wait for a look-up, or has
      * lost its wire. Runs on any thread, with the link's lock held. NULL: the
      * exchange fails instead of waiting. */
@@ -52,6 +53,7 @@ struct rpc_channel {
     bool is_patient;
     struct express_pool express;
 
+    bool is_owed;       /* the gRPC connection has yet to show a reply */
     int64_t replied_ms; /* the server's last reply */
     int64_t probe_ms;   /* when to probe; INT64_MAX: no reply is expected */
     struct rpc_probe *probe; /* owned; NULL: none is in flight */
@@ -90,6 +92,10 @@ int64_t rpc_channel_add(struct rpc_channel *channel,
  * earlier than for a long poll. Returns the time by which rpc_channel_check()
  * must run. */
 int64_t rpc_channel_hurry(struct rpc_channel *channel, int64_t now_ms);
+
+/* When rpc_channel_check() must send a probe. The next two functions may make
+ * that earlier. */
+int64_t rpc_channel_next_probe_ms(const struct rpc_channel *channel);
 
 /* Remove an exchange whose call has ended with `status`. */
 void rpc_channel_remove(struct rpc_exchange *exchange, grpc_status_code status);

@@ -247,10 +247,6 @@ int rpc_link_begin(struct rpc_link *link, struct rpc_exchange *exchange)
     if (link->current != NULL) {
         rpc_timer_advance(&link->timer,
                           rpc_channel_add(link->current, exchange, now_ms));
-        if (exchange->is_prompt) {
-            rpc_timer_advance(&link->timer,
-                              rpc_channel_hurry(link->current, now_ms));
-        }
         rc = exchange->call != NULL ? 0 : -EINPROGRESS;
     }
     return rc;
@@ -281,7 +277,11 @@ bool rpc_link_begin_express(struct rpc_link *link,
 bool rpc_link_fall_back(struct rpc_link *link, struct rpc_exchange *exchange)
 {
     LOCK_GUARD(&link->lock);
-    return rpc_channel_fall_back(exchange);
+    bool continues = rpc_channel_fall_back(exchange);
+
+    rpc_timer_advance(&link->timer,
+                      rpc_channel_next_probe_ms(exchange->channel));
+    return continues;
 }
 
 void rpc_link_hurry(struct rpc_link *link, const struct rpc_exchange *exchange)
@@ -340,6 +340,7 @@ grpc_status_code rpc_link_end(struct rpc_link *link,
     }
     rpc_channel_remove(exchange, status);
     rpc_timer_advance(&link->timer, channel->express.due_ms);
+    rpc_timer_advance(&link->timer, rpc_channel_next_probe_ms(channel));
     return status;
 }
 

@@ -31,6 +31,7 @@
 #include "common/clock.h"
 #include "common/clock_pause.h"
 #include "common/log.h"
+#include "common/rpc/grpc/rpc_texts.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_message.h"
@@ -278,7 +279,8 @@ static void connect_stream(struct rpc_stream *stream)
     }
     stream->exchange = (struct rpc_exchange){ .method = stream->config.method,
                                               .cq = stream->streams->cq,
-                                              .deadline_ms = INT64_MAX };
+                                              .deadline_ms = INT64_MAX,
+                                              .held_ms = INT32_MAX };
     if (rpc_link_begin(link_of(stream), &stream->exchange) != 0) {
         buf_unref(opening);
         start_pause(stream);
@@ -390,6 +392,17 @@ static void log_end(const struct rpc_stream *stream)
               (const char *)GRPC_SLICE_START_PTR(stream->details));
 }
 
+static void note_damage(const struct rpc_stream *stream)
+{
+    char *details = strndup((const char *)GRPC_SLICE_START_PTR(stream->details),
+                            GRPC_SLICE_LENGTH(stream->details));
+
+    if (details != NULL && rpc_texts_find_cause(details) == RPC_CAUSE_DAMAGE) {
+        rpc_peer_note_damage(stream->config.peer);
+    }
+    free(details);
+}
+
 /* All batches of the connection have completed. */
 static void release_connection(struct rpc_stream *stream)
 {
@@ -399,6 +412,7 @@ static void release_connection(struct rpc_stream *stream)
         rpc_link_end(link_of(stream), &stream->exchange, stream->code);
     if (stream->code == GRPC_STATUS_UNAVAILABLE) {
         rpc_peer_suspect(stream->config.peer, RPC_SYMPTOM_FAILED);
+        note_damage(stream);
     }
     log_end(stream);
     grpc_slice_unref(stream->details);

@@ -85,6 +85,7 @@ class Load:
         self.longest = 0
         self.slowest = None
         self.n_calls = 0
+        self.rounds = collections.Counter()
         self.is_stopping = False
         self.threads = [spawn(self.run, f"{name}-{i}", mounts[i % 2], mounts[1 - i % 2], size)
                         for i, size in enumerate([100, 100, 100, 9000, 70000, 600000])]
@@ -102,6 +103,10 @@ class Load:
         try:
             self.call(os.mkdir, f"{writer}/{name}")
             while not self.is_stopping:
+                self.rounds[name] += 1
+                self.call(os.mkdir, f"{writer}/{name}/folder")
+                self.call(os.stat, f"{reader}/{name}/folder")
+                self.call(os.rmdir, f"{reader}/{name}/folder")
                 data = os.urandom(size)
                 flags = os.O_CREAT | os.O_EXCL | os.O_WRONLY
                 fd = self.call(os.open, f"{writer}/{name}/file", flags)
@@ -117,8 +122,10 @@ class Load:
             self.problems.append(str(error))
 
     def await_progress(self):
-        goal = self.n_calls + 100
-        while self.n_calls < goal and not self.problems:
+        """Every thread must advance, or one call could meet several faults."""
+        before = self.rounds.copy()
+        while not self.problems and (len(self.rounds) < len(self.threads) or any(
+                n < before[name] + 2 for name, n in self.rounds.copy().items())):
             time.sleep(0.02)
 
     def stop(self):

@@ -58,6 +58,13 @@ static void log_handshake(const char *message)
     n_failed_handshakes++;
 }
 
+static _Atomic uint64_t n_damaged;
+
+uint64_t rpc_texts_count_damaged(void)
+{
+    return n_damaged;
+}
+
 /* A client learns the peer from the status of its calls, but a server cannot.
  */
 static void log_damage(const char *message)
@@ -69,6 +76,7 @@ static void log_damage(const char *message)
         return;
     }
     removals_end_ms = clock_mono_ms() + REMOVED_MS;
+    n_damaged += watches_handshakes;
     if (watches_handshakes &&
         log_limit_allow(&limit, DAMAGE_PERIOD_MS, &n_more) != 0) {
         log_warn("the network has damaged a message, which was discarded "

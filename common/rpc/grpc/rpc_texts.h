@@ -17,6 +17,10 @@ void rpc_texts_watch_handshakes(void);
 void rpc_texts_expect_failure(bool is_expected);
 uint64_t rpc_texts_count_failed_handshakes(void);
 
+/* The gRPC messages that have failed their integrity check in a process with
+ * such a server. gRPC does not say who has sent them. */
+uint64_t rpc_texts_count_damaged(void);
+
 enum rpc_cause {
     RPC_CAUSE_UNKNOWN,
     RPC_CAUSE_CERTIFICATE, /* that of the server is not trusted */

@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "common/metrics.h"
+#include "common/rpc/grpc/rpc_texts.h"
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_peer.h"
 
@@ -66,7 +67,11 @@ void path_damage_write_metrics(struct rpc_client *client, FILE *page)
             n_series++;
         }
     }
-    if (n_series == 0) {
+    if (rpc_texts_count_damaged() > 0) {
+        (void)snprintf(node, sizeof node, "unknown");
+        metric_sample(page, METRIC, &label, 1,
+                      (double)rpc_texts_count_damaged());
+    } else if (n_series == 0) {
         metric_sample(page, METRIC, &label, 1, 0);
     }
 }

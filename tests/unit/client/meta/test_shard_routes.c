@@ -166,7 +166,7 @@ START_TEST(a_node_that_has_failed_is_shunned_for_a_moment)
         ck_assert_int_lt(clock_mono_ms() - start_ms, 20000);
         nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);
     } while (!shard_routes_not_leader(routes, &target, 1));
-    ck_assert_int_ge(clock_mono_ms() - start_ms, 900);
+    ck_assert_int_ge(clock_mono_ms() - start_ms, 240);
     ck_assert_uint_eq(pick(0).node, 1);
 }
 END_TEST

@@ -488,6 +488,29 @@ START_TEST(an_express_reply_does_not_vouch_for_the_grpc_connection)
 }
 END_TEST
 
+START_TEST(a_cancelled_grpc_call_is_still_followed_by_a_probe)
+{
+    const struct rpc_route route = { .args = &rpc_args_control };
+    struct rpc_channel *channel = rpc_channel_new(&route, false);
+    struct rpc_exchange poll = { .deadline_ms = INT64_MAX,
+                                 .held_ms = 100,
+                                 .start = never_start };
+    struct rpc_exchange quick = { .deadline_ms = INT64_MAX,
+                                  .wire = lend_wire(&channel->express) };
+    int64_t now_ms = clock_mono_ms();
+    int64_t probe_ms;
+
+    channel->replied_ms = now_ms;
+    probe_ms = rpc_channel_add(channel, &poll, now_ms);
+    ck_assert_int_lt(probe_ms, now_ms + 1000);
+    rpc_channel_remove(&poll, GRPC_STATUS_CANCELLED);
+    (void)rpc_channel_add(channel, &quick, now_ms);
+    rpc_channel_remove(&quick, GRPC_STATUS_OK);
+    ck_assert_int_eq(channel->probe_ms, probe_ms);
+    rpc_channel_free(channel);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("express");
@@ -519,6 +542,7 @@ int main(void)
     tcase_add_loop_test(tc, heartbeats_alone_keep_no_connection_open, 0, 2);
     tcase_add_loop_test(
         tc, an_express_reply_does_not_vouch_for_the_grpc_connection, 0, 2);
+    tcase_add_test(tc, a_cancelled_grpc_call_is_still_followed_by_a_probe);
     tcase_add_test(tc, the_pause_after_failures_grows_until_they_cease);
     suite_add_tcase(suite, tc);
     return run_suite(suite);
