@@ -42,7 +42,7 @@ set_up() {
 # prepare COMMAND: sets `words`
 prepare() {
     case $1 in
-    add) words=(disk add new) ;;
+    add | join) words=(disk add new) ;;
     copy) words=(disk replace d1 new) ;;
     rebuild | detach)
         kill_disk d1
@@ -79,6 +79,17 @@ cut_power() {
         plug "$disk"
     done
     launch "${listed[@]}" --dashboard no
+}
+
+# Pause the new node when the map has given it replicas, which have no votes yet. Sets `joining`.
+await_new_node() {
+    local deadline=$((SECONDS + 60))
+    until compgen -G 'new/node-*/meta/shard-*.db' >/dev/null; do
+        [ $SECONDS -lt $deadline ] || fail "the new node gets no replica"
+        sleep 0.01
+    done
+    joining=$(pgrep -P "${loads[0]}" -f "$PWD/new/")
+    kill -STOP "$joining"
 }
 
 # The disk is lost permanently if the command has said that one may fail. Otherwise it is mounted again.
@@ -118,8 +129,13 @@ run() {
     gabion "${words[@]}" >"$work/said" 2>&1 &
     loads[1]=$!
     wait_until 120 grep -q '^During the change' "$work/said" || fail "no outlook: $(cat "$work/said")"
-    sleep "0.$((RANDOM % 10))$((RANDOM % 10))" # the moment of the fault
+    if [ "$2" = join ]; then
+        await_new_node
+    else
+        sleep "0.$((RANDOM % 10))$((RANDOM % 10))" # the moment of the fault
+    fi
     if [ "$3" = power ]; then cut_power; else fail_disk "d$3"; fi
+    [ "$2" != join ] || kill -CONT "$joining"
     unset 'loads[1]'
     wait_until 240 follow_advice || fail "the advice does not lead to health: $(cat "$work/said" "$work/status")"
     await_ready
@@ -135,8 +151,8 @@ head -c 1M /dev/urandom >"$work/cat"
 head -c 20M /dev/urandom >"$work/film"
 scenarios=("${@:2}")
 if [ $# -le 1 ]; then
-    scenarios=(1:add:power 2:add:2 2:copy:2 3:rebuild:power)
-    ! is_long_form || mapfile -t scenarios < <(list_all)
+    scenarios=(1:add:power 2:join:2 2:copy:2 3:rebuild:power)
+    ! is_long_form || mapfile -t scenarios < <(list_all && echo 2:join:1 && echo 2:join:2)
 fi
 for scenario in "${scenarios[@]}"; do
     IFS=: read -r n command fault <<<"$scenario"
