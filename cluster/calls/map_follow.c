@@ -30,6 +30,11 @@
  * for longer. */
 #define PARENT_WAIT_MS 4000u
 
+/* A replica polls a node that is none briefly, in one of so many steps. */
+#define OUTSIDER_MS          1000
+#define OUTSIDER_STEPS       2u
+#define LARGE_OUTSIDER_STEPS 8u
+
 /* The number of turns that come before those of the replicas. */
 static size_t count_parents(const struct map_follow *follow,
                             const struct cluster_map *map)
@@ -85,6 +90,33 @@ static const struct cluster_node *find_node(struct map_follow *follow,
         }
         if (node != NULL && node->id != follow->self) {
             follow->turn = turn;
+            return node;
+        }
+    }
+    return NULL;
+}
+
+/* The listed replicas may all be new, and be dropped again before they have
+ * applied the log. Only their predecessors then have the newer map, and all
+ * others wait for the listed ones. Returns NULL if no such poll is due. */
+static const struct cluster_node *find_outsider(struct map_follow *follow,
+                                                const struct cluster_map *map)
+{
+    const struct cluster_shard *shard = &map->shards[0];
+    unsigned period =
+        topology_is_large(map) ? LARGE_OUTSIDER_STEPS : OUTSIDER_STEPS;
+
+    if (!id_list_has32(shard->replicas, shard->n_replicas, follow->self) ||
+        ++follow->n_steps % period != 0) {
+        return NULL;
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct cluster_node *node =
+            &map->nodes[(follow->self + follow->outsider_turn++) %
+                        map->n_nodes];
+
+        if (!node->is_dead && node->incarnation != 0 &&
+            !id_list_has32(shard->replicas, shard->n_replicas, node->id)) {
             return node;
         }
     }
@@ -182,15 +214,20 @@ static void log_refusal(const struct cluster_node *node, const char *reason)
     }
 }
 
+static uint32_t choose_wait_ms(const struct map_follow *follow,
+                               const struct cluster_map *known)
+{
+    return follow->waits_long ? MAP_FOLLOW_LONG_WAIT_MS
+           : follow->turn < count_parents(follow, known) ? PARENT_WAIT_MS
+                                                         : MAP_FOLLOW_WAIT_MS;
+}
+
 static int ask(struct map_follow *follow,
                const struct cluster_node *node,
                const struct cluster_map *known,
+               uint32_t wait_ms,
                struct cluster_map **ret_newer)
 {
-    uint32_t wait_ms = follow->waits_long ? MAP_FOLLOW_LONG_WAIT_MS
-                       : follow->turn < count_parents(follow, known)
-                           ? PARENT_WAIT_MS
-                           : MAP_FOLLOW_WAIT_MS;
     Gabion__GetMapRequest request =
         GET_MAP_REQUEST(.protocol = CLUSTER_PROTOCOL, .follows_slots = true,
                         .feature_level = FEATURE_LEVEL_MAX,
@@ -201,7 +238,8 @@ static int ask(struct map_follow *follow,
     struct rpc_call call = {
         RPC_CALL(rpc_cluster_get_map, &request),
         .lane = RPC_CONTROL,
-        .deadline_ms = clock_mono_ms() + wait_ms + GRACE_MS,
+        .deadline_ms =
+            clock_mono_ms() + wait_ms + (wait_ms > 0 ? GRACE_MS : OUTSIDER_MS),
     };
     struct rpc_peer *peer;
     int rc = rpc_client_node(follow->rpc, node->id, node->address, &peer);
@@ -226,6 +264,7 @@ int map_follow_step(struct map_follow *follow,
                     struct cluster_map **ret_newer,
                     int64_t *ret_delay_ms)
 {
+    const struct cluster_node *outsider = find_outsider(follow, known);
     const struct cluster_node *node = find_node(follow, known);
     int64_t begin_ms = clock_mono_ms();
     int rc;
@@ -237,7 +276,11 @@ int map_follow_step(struct map_follow *follow,
     if (follow->should_abort(follow->context)) {
         return -ECANCELED;
     }
-    rc = ask(follow, node, known, ret_newer);
+    if (outsider != NULL) {
+        *ret_delay_ms = 0;
+        return ask(follow, outsider, known, 0, ret_newer);
+    }
+    rc = ask(follow, node, known, choose_wait_ms(follow, known), ret_newer);
     if (rc == 0 || rc == -EAGAIN) {
         bool is_early = clock_mono_ms() - begin_ms < REST_EARLY_MS;
 

@@ -2,9 +2,9 @@
  *
  * The follower polls in turn the nodes that replicate shard 0, which stores the
  * map, because they see a new version first. If they do not reply, it polls all
- * other nodes. In a large cluster, a node first polls its two parents
- * (topology.h), and replies have only the changes. The caller runs the steps on
- * a thread of its own. */
+ * other nodes, and a replica does so now and then. In a large cluster, a node
+ * first polls its two parents (topology.h), and replies have only the changes.
+ * The caller runs the steps on a thread of its own. */
 #pragma once
 
 #include <stdbool.h>
@@ -30,10 +30,12 @@ struct map_follow {
     bool (*should_abort)(void *context);
     void *context; /* borrowed, for should_abort */
 
-    size_t turn;       /* private: selects the next node to poll */
-    int64_t return_ms; /* private: when to try the parents again */
-    bool needs_whole;  /* private: the last delta did not fit */
-    int64_t pause_ms;  /* private: after the last failure; 0: none */
+    size_t turn;          /* private: selects the next node to poll */
+    int64_t return_ms;    /* private: when to try the parents again */
+    unsigned n_steps;     /* private: as a listed replica */
+    size_t outsider_turn; /* private: selects a node that is no replica */
+    bool needs_whole;     /* private: the last delta did not fit */
+    int64_t pause_ms;     /* private: after the last failure; 0: none */
 };
 
 /* Request a map newer than `known` from one node and wait for the reply. On

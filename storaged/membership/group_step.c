@@ -99,6 +99,24 @@ static struct group_step hand_over(const struct group_view *view,
     return best == NULL ? none : step(GROUP_STEP_TRANSFER, best);
 }
 
+/* Whether the group can spare a working voter for its successor on the same
+ * node. One at a time, or all but the leader could go at once. */
+static bool can_spare_one(const struct group_view *view,
+                          const struct cluster_shard *shard)
+{
+    size_t n_good = 0;
+    size_t n_wanted = 0;
+
+    for (size_t i = 0; i < view->members.n; i++) {
+        n_good += view->members.member[i].role == MEMBER_VOTER &&
+                  view->is_caught_up[i];
+    }
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        n_wanted += view->is_up[i];
+    }
+    return n_good >= n_wanted;
+}
+
 /* Remove an unlisted member that is not a voter, is unresponsive, or has been
  * replaced by another replica on its node. */
 static struct group_step remove_lost(const struct group_view *view,
@@ -107,7 +125,8 @@ static struct group_step remove_lost(const struct group_view *view,
     for (size_t i = 0; i < view->members.n; i++) {
         const struct raft_member *member = &view->members.member[i];
         bool is_voter = member->role == MEMBER_VOTER;
-        bool is_lost = is_replaced(shard, member) || !view->is_caught_up[i];
+        bool is_lost = !view->is_caught_up[i] || (is_replaced(shard, member) &&
+                                                  can_spare_one(view, shard));
 
         if (is_listed(shard, member->id) || (is_voter && !is_lost)) {
             continue;

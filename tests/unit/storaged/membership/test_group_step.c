@@ -44,6 +44,8 @@ static const struct row rows[] = {
     { "the only replica needs its successor", "11V", "21", "add 21" },
     { "a wiped leader's node: others first", "11V 21V 31V", "12 21 31",
       "transfer 21" },
+    { "working replicas are renewed one at a time", "11V 21V", "11 22 32",
+      "add 32" },
     { "a standby that is not wanted", "11V 21V 31V 41s", "11 21 31",
       "remove 41" },
     { "a dead one that is listed blocks nobody", "11V 21V 31V-",
