@@ -144,8 +144,8 @@ static int retire_metadata(const char *data,
 }
 
 /* The superblock keeps out a running node, and the disk of another cluster.
- * `witness` is the data directory of a node that the server has stopped, or
- * NULL. */
+ * `witness` is for a takeover with a third member. For the check, it is that
+ * node's data directory. For the takeover itself, only its presence counts. */
 static int run_on_node(step_fn *step,
                        const char *config,
                        const char *witness,
@@ -172,7 +172,8 @@ static int run_on_node(step_fn *step,
             .shards = "all",
             .file = stdout,
             .is_lossless = true,
-            .witness_dir = witness != NULL
+            .was_witnessed = witness != NULL && step == take_over,
+            .witness_dir = witness != NULL && step == check_complete
                                ? arena_printf(&arena, "%s/meta", witness)
                                : NULL,
         };

@@ -138,6 +138,9 @@ static void note_reply(struct rpc_channel *channel, int64_t ms)
             channel->is_owed = true;
             (void)rpc_channel_hurry(
                 channel, MAX(ms, exchange->begin_ms + exchange->held_ms));
+            if (exchange->held_ms == 0) {
+                break; /* no other can be due earlier */
+            }
         }
     }
 }

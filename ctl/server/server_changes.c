@@ -211,6 +211,7 @@ static int take_over(struct server_nodes *nodes,
                      const struct server_task *plan,
                      struct errmsg *msg)
 {
+    const char *history = nodes->disks.history;
     struct server_disk *witness = NULL;
     struct server_disk *disk;
     struct errmsg why = { "" };
@@ -231,7 +232,14 @@ static int take_over(struct server_nodes *nodes,
         return rc;
     }
     decided = server_history_begin_takeover(
-        &nodes->disks, disk, plan->kind == TASK_FIND_PARTNER, msg);
+        &nodes->disks, disk, witness, plan->kind == TASK_FIND_PARTNER, msg);
+    /* Either may be the one that was receiving the metadata. */
+    if (decided != 0 && witness != NULL && nodes->disks.history == history &&
+        server_history_begin_takeover(&nodes->disks, witness, disk,
+                                      plan->kind == TASK_FIND_PARTNER,
+                                      &why) == 0) {
+        decided = 0;
+    }
     /* After a refusal the node runs as before. */
     rc = activate(nodes, disk, decided == 0 ? msg : &why);
     return decided != 0 ? decided : rc;

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/node_files.h"
@@ -15,6 +16,7 @@
 #include "ctl/server/takeover.h"
 
 #define MARKER    "taking-over"
+#define WITNESSED "witnessed"
 #define LINE_SIZE (sizeof "0123456789abcdef 0123456789abcdef\n" - 1)
 
 static bool starts_with(const char *text, const char *prefix)
@@ -87,43 +89,76 @@ static void advance(struct server_disks *disks, const char *history)
     disks->history = history;
 }
 
-/* The data directory of the newest other node that is stopped, or NULL. */
-static const char *find_witness(struct server_disks *disks,
-                                const struct server_disk *disk)
-{
-    const struct server_disk *found = NULL;
-
-    for (size_t i = 0; i < disks->n; i++) {
-        const struct server_disk *other = &disks->list[i];
-
-        if (other != disk && other->state == DISK_OPEN &&
-            other->node > (found != NULL ? found->node : 0)) {
-            found = other;
-        }
-    }
-    return found != NULL ? server_files_data(disks, found) : NULL;
-}
-
+/* `argument` may be NULL. */
 static int run_step(struct server_disks *disks,
                     const struct server_disk *disk,
                     const char *step,
+                    const char *argument,
                     struct errmsg *msg)
 {
     const char *const words[] = { "--server-step", step,
                                   server_files_node_conf(&disks->arena, disk),
-                                  find_witness(disks, disk), NULL };
+                                  argument, NULL };
 
     assert(disk->state == DISK_OPEN && disk->node != 0);
     return server_programs_run_tool(words, -1, msg);
 }
 
+/* Add a random line to `*history`. */
+static int extend(struct server_disks *disks,
+                  const char **history,
+                  struct errmsg *msg)
+{
+    uint64_t number;
+
+    if (getrandom(&number, sizeof number, 0) < 0) {
+        return server_files_describe(-errno, "getrandom", msg);
+    }
+    *history = arena_printf(&disks->arena, "%s%016" PRIx64 " %016" PRIx64 "\n",
+                            *history, disks->cluster, number);
+    return 0;
+}
+
+/* The witness and the failed disk are a quorum. The machine's history therefore
+ * advances first, so that they cannot run before the survivor has taken over.
+ */
+static int decide_with_witness(struct server_disks *disks,
+                               const struct server_disk *disk,
+                               struct errmsg *msg)
+{
+    const char *memory = server_state_path(disks, SERVER_HISTORY);
+    const char *history = disks->history;
+    int rc = extend(disks, &history, msg);
+
+    if (memory == NULL) {
+        errmsg_set(msg, "the server has no directory for its state");
+        return -ENOENT;
+    }
+    if (rc == 0) {
+        rc = node_files_put(memory, history, msg);
+    }
+    if (rc == 0) {
+        disks->history = history;
+        rc = node_files_put(server_files_path(disks, disk->path, MARKER),
+                            WITNESSED "\n", msg);
+    }
+    return rc != 0 ? rc
+                   : node_files_put(
+                         server_files_path(disks, disk->path, SERVER_HISTORY),
+                         history, msg);
+}
+
 int server_history_begin_takeover(struct server_disks *disks,
                                   const struct server_disk *disk,
+                                  const struct server_disk *witness,
                                   bool is_automatic,
                                   struct errmsg *msg)
 {
-    int rc = run_step(disks, disk, "check-complete", msg);
+    int rc = run_step(
+        disks, disk, "check-complete",
+        witness != NULL ? server_files_data(disks, witness) : NULL, msg);
 
+    assert(witness == NULL || witness->state == DISK_OPEN);
     if (rc != 0) {
         errmsg_set(msg,
                    "%s cannot continue alone: %s. Bring the other disk back, "
@@ -135,8 +170,10 @@ int server_history_begin_takeover(struct server_disks *disks,
     if (rc != 0 && is_automatic) {
         return rc;
     }
-    return node_files_put(server_files_path(disks, disk->path, MARKER), "",
-                          msg);
+    return witness != NULL
+               ? decide_with_witness(disks, disk, msg)
+               : node_files_put(server_files_path(disks, disk->path, MARKER),
+                                "", msg);
 }
 
 /* ------------------------------------------------------------------- steps */
@@ -160,16 +197,25 @@ static int append_line(struct server_disks *disks,
                        struct server_disk *disk,
                        struct errmsg *msg)
 {
-    uint64_t number;
+    const char *history = disk->history;
+    int rc = extend(disks, &history, msg);
 
-    if (getrandom(&number, sizeof number, 0) < 0) {
-        return server_files_describe(-errno, "getrandom", msg);
+    return rc != 0 ? rc : put_history(disks, disk, history, msg);
+}
+
+/* An unreadable marker is no decision. */
+static int recover(struct server_disks *disks,
+                   const struct server_disk *disk,
+                   const char *marker,
+                   struct errmsg *msg)
+{
+    struct stat st;
+
+    if (stat(marker, &st) != 0) {
+        return server_files_describe(-errno, marker, msg);
     }
-    return put_history(disks, disk,
-                       arena_printf(&disks->arena,
-                                    "%s%016" PRIx64 " %016" PRIx64 "\n",
-                                    disk->history, disks->cluster, number),
-                       msg);
+    return run_step(disks, disk, "take-over", st.st_size > 0 ? WITNESSED : NULL,
+                    msg);
 }
 
 static int refuse(struct server_disks *disks,
@@ -206,16 +252,14 @@ static int perform(struct server_disks *disks,
     case TAKEOVER_REMEMBER:
         advance(disks, disk->history);
         return 0;
-    case TAKEOVER_RECOVER: /* an unreadable marker is no decision */
-        return access(marker, F_OK) == 0
-                   ? run_step(disks, disk, "take-over", msg)
-                   : server_files_describe(-errno, marker, msg);
+    case TAKEOVER_RECOVER:
+        return recover(disks, disk, marker, msg);
     case TAKEOVER_APPEND:
         return append_line(disks, disk, msg);
     case TAKEOVER_UNMARK:
         return server_files_remove(marker, msg);
     case TAKEOVER_RETIRE:
-        return run_step(disks, disk, "retire-metadata", msg);
+        return run_step(disks, disk, "retire-metadata", NULL, msg);
     default:
         assert(action == TAKEOVER_COPY);
         return put_history(disks, disk, disks->history, msg);

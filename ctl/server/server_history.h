@@ -25,9 +25,11 @@ bool server_history_is_behind(struct server_disks *disks,
 /* Decide on a takeover by an OPEN disk, which server_history_admit() performs.
  * Only a command can decide although the machine cannot record it.
  * Errors: -ECHILD the disk may lack acknowledged changes; those of the
- * filesystem */
+ * filesystem
+ * `witness` is the OPEN disk of a third member, or NULL. */
 MUST_CHECK int server_history_begin_takeover(struct server_disks *disks,
                                              const struct server_disk *disk,
+                                             const struct server_disk *witness,
                                              bool is_automatic,
                                              struct errmsg *msg);
 

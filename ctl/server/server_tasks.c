@@ -60,7 +60,8 @@ static bool is_pair(const struct task *task)
 }
 
 /* If a disk of a pair has failed while a third was joining, the shards in which
- * that one has no vote yet cannot elect a leader. Returns it, or else 0. */
+ * that one has no vote yet cannot elect a leader. Returns the newer of the
+ * running two, or else 0. */
 static uint32_t find_joining(const struct task *task)
 {
     const struct cluster_map *map = task->call.map;
@@ -76,17 +77,15 @@ static uint32_t find_joining(const struct task *task)
         if (!task_is_here(task, node)) {
             return 0;
         }
-        if (!is_bystander(map, node)) {
-            n++;
+        n += !is_bystander(map, node);
+        if (!is_bystander(map, node) && node->id != task->shared->node &&
+            disk != NULL && disk->state == DISK_ACTIVE) {
             newest = MAX(newest, node->id);
-            n_active += disk != NULL && disk->state == DISK_ACTIVE &&
-                        node->id != task->shared->node;
+            n_active++;
         }
     }
-    return n == 3 && n_active == 2 && newest != task->shared->node &&
-                   !task_has_quorum(task, false)
-               ? newest
-               : 0;
+    return n == 3 && n_active == 2 && !task_has_quorum(task, false) ? newest
+                                                                    : 0;
 }
 
 /* A running node that a pair is about to do without, or 0. It may still be a
@@ -215,6 +214,11 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
                    ", because the other one is missing: bring that back, or "
                    "replace it first",
                    node->id);
+        return -EBUSY;
+    }
+    if (shared->survivor == 0 && !is_pair(task) &&
+        !task_has_quorum(task, false)) {
+        errmsg_set(msg, "the metadata has no quorum: see 'gabion status'");
         return -EBUSY;
     }
     if (is_up && !shared->keeps_blocks &&

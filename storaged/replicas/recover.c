@@ -411,8 +411,9 @@ static int check_replica(const struct recover *recover,
         !is_in_every_quorum(
             &members, saved.replica,
             cluster_shard_replica_on(shard, recover->node) == saved.replica,
-            witness != NULL &&
-                is_behind(witness, shard->id, &saved, &members))) {
+            recover->was_witnessed ||
+                (witness != NULL &&
+                 is_behind(witness, shard->id, &saved, &members)))) {
         rc = -ENODATA;
     }
     if (rc == 0 && saved.snapshot.index > 0) {

@@ -29,6 +29,7 @@ struct recover {
     bool is_lossless; /* recover_check_lossless() has passed: skip fewer ids */
     /* For that check: the directory `meta` of another stopped node, or NULL. */
     const char *witness_dir;
+    bool was_witnessed; /* it has passed with one, which has not run since */
 };
 
 /* Run the recovery. The node must not be running (superblock_open()).

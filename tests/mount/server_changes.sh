@@ -42,7 +42,7 @@ set_up() {
 # prepare COMMAND: sets `words`
 prepare() {
     case $1 in
-    add | join) words=(disk add new) ;;
+    add | join*) words=(disk add new) ;;
     copy) words=(disk replace d1 new) ;;
     rebuild | detach)
         kill_disk d1
@@ -121,6 +121,29 @@ follow_advice() {
     return 1
 }
 
+# The server is killed in the takeover of d1, and restarts with the failed disk d2 instead. That and the new disk would be
+# a quorum, whose writes d1 would later discard.
+interrupt_takeover() {
+    local deadline=$((SECONDS + 100))
+    gabion disk detach d2 >/dev/null 2>&1 &
+    until [ -e d1/taking-over ]; do
+        [ $SECONDS -lt $deadline ] || fail "no takeover begins"
+        sleep 0.005
+    done
+    kill -STOP "${loads[0]}"
+    pkill -KILL -P "${loads[0]}" || true
+    kill -KILL "${loads[0]}"
+    wait "${loads[0]}" $! 2>/dev/null || true
+    sync -f d1
+    unplug d1
+    plug d2
+    launch d1 d2 new --dashboard no
+    wait_until 60 has_ended "${loads[0]}" || fail "the other two disks run without the survivor"
+    grep -q "is outdated" "$log" || fail "the server does not say why it ends"
+    plug d1
+    launch d1 d2 new --dashboard no
+}
+
 # run DISKS COMMAND FAULT
 run() {
     echo "$1 disks, $2, fault: $3"
@@ -129,13 +152,14 @@ run() {
     gabion "${words[@]}" >"$work/said" 2>&1 &
     loads[1]=$!
     wait_until 120 grep -q '^During the change' "$work/said" || fail "no outlook: $(cat "$work/said")"
-    if [ "$2" = join ]; then
+    if [[ $2 == join* ]]; then
         await_new_node
     else
         sleep "0.$((RANDOM % 10))$((RANDOM % 10))" # the moment of the fault
     fi
     if [ "$3" = power ]; then cut_power; else fail_disk "d$3"; fi
-    [ "$2" != join ] || kill -CONT "$joining"
+    [[ $2 != join* ]] || kill -CONT "$joining"
+    [ "$2" != join-crash ] || interrupt_takeover
     unset 'loads[1]'
     wait_until 240 follow_advice || fail "the advice does not lead to health: $(cat "$work/said" "$work/status")"
     await_ready
@@ -152,7 +176,7 @@ head -c 20M /dev/urandom >"$work/film"
 scenarios=("${@:2}")
 if [ $# -le 1 ]; then
     scenarios=(1:add:power 2:join:2 2:copy:2 3:rebuild:power)
-    ! is_long_form || mapfile -t scenarios < <(list_all && echo 2:join:1 && echo 2:join:2)
+    ! is_long_form || mapfile -t scenarios < <(list_all && printf '%s\n' 2:join:1 2:join:2 2:join-crash:2)
 fi
 for scenario in "${scenarios[@]}"; do
     IFS=: read -r n command fault <<<"$scenario"

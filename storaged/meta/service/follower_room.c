@@ -193,7 +193,7 @@ static uint64_t find_listed_room(const struct follower_room *room,
     size_t n = 0;
 
     for (size_t i = 0; i < n_nodes && shard < map->n_shards; i++) {
-        n_spare = map->shards[shard].n_replicas / 2;
+        n_spare = (map->shards[shard].n_replicas - 1) / 2;
         if (replies[i] != NULL &&
             cluster_shard_replica_on(&map->shards[shard], nodes[i]) != 0) {
             sizes[n++] = replies[i]->available;
