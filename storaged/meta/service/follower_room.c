@@ -209,7 +209,7 @@ static uint64_t find_listed_room(const struct follower_room *room,
 static struct room_size query(struct follower_room *room, uint32_t shard)
 {
     Gabion__RoomReply *replies[RAFT_MEMBERS_MAX];
-    uint64_t sizes[RAFT_MEMBERS_MAX];
+    uint64_t sizes[RAFT_MEMBERS_MAX] = { 0 };
     uint32_t nodes[RAFT_MEMBERS_MAX];
     struct raft_view view;
     uint64_t listed_size;
