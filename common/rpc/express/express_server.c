@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <openssl/ssl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -26,6 +25,8 @@
 
 /* How often connections are checked while none is in use. */
 #define IDLE_CHECK_MS 2000
+
+#define TLS_HANDSHAKE_RECORD 22 /* RFC 8446, 5.1 */
 
 /* The first packet of a client is no larger. */
 #define GREETING_SIZE_MAX 1024u
@@ -261,7 +262,7 @@ bool express_accept(int listener, int fd)
         return false;
     }
     /* Plain gRPC may carry any bytes, such as those of a file. */
-    if (greeting[0] != SSL3_RT_HANDSHAKE) {
+    if (greeting[0] != TLS_HANDSHAKE_RECORD) {
         size = sizeof(struct express_name);
     }
     name = memmem(greeting, (size_t)size, EXPRESS_MAGIC, strlen(EXPRESS_MAGIC));
