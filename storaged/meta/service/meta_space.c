@@ -25,8 +25,9 @@ static void add_shard(void *context, struct meta_service *service)
 {
     struct shard *shard = meta_service_shard(service);
     Gabion__RoomReply *reply = context;
-    /* It will be stored in the WAL, and then in the database. */
-    uint64_t owed = 2 * shard_backlog_size(shard);
+    /* It will be stored in the WAL, and then in the database. A few small
+     * entries need no new pages. */
+    uint64_t owed = 2 * (shard_backlog_size(shard) / 4096 * 4096);
     struct raft_view view;
 
     reply->available -= MIN(owed, reply->available);
