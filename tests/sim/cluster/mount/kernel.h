@@ -38,6 +38,12 @@ struct listing {
 };
 
 /* An inode in the kernel. It is forgotten with its last reference. */
+/* The pages of a read-ahead that has failed. They stay cached, without data. */
+struct failed_pages {
+    uint64_t start, end; /* in bytes */
+    LIST_ENTRY(failed_pages) link;
+};
+
 struct knode {
     struct kernel *kernel; /* borrowed */
     uint64_t id;
@@ -56,6 +62,7 @@ struct knode {
     struct page **pages; /* owned, by index */
     size_t n_pages;
     unsigned n_doomed;
+    LIST_HEAD(, failed_pages) failed; /* borrowed */
 
     LIST_HEAD(, dentry) names;    /* borrowed */
     LIST_HEAD(, dentry) children; /* owned */

@@ -84,8 +84,14 @@ void page_unlock(struct knode *knode, struct page *page)
 void knode_doom_pages(struct knode *knode, uint64_t start, uint64_t end)
 {
     size_t first = place_of(knode, start / PAGE_BYTES);
+    struct failed_pages *failed;
 
     assert(start < end);
+    LIST_FOREACH (failed, &knode->failed, link) {
+        if (end > failed->start) {
+            failed->end = MIN(failed->end, start);
+        }
+    }
     knode->has_listing = false;
     knode->listing_version++;
     for (size_t i = place_of(knode, (end - 1) / PAGE_BYTES + 1); i-- > first;) {

@@ -132,19 +132,25 @@ static int read_pages(struct transfer *io, size_t n_max)
     return rc;
 }
 
-/* After a failed read-ahead, Linux requests each of its pages that it needs. */
+/* After a failed read-ahead, Linux requests each of its pages that it needs. At
+ * one that has been dropped since, it reads ahead again (filemap_get_pages). */
 static int read_ahead(struct transfer *io, size_t n)
 {
     struct knode *knode = io->file->knode;
+    struct failed_pages failed = { .start = io->offset };
     int rc = read_pages(io, n);
 
     if (rc >= 0) {
         return 0;
     }
+    failed.end = (io->offset / PAGE_BYTES + n) * PAGE_BYTES;
+    LIST_INSERT_HEAD(&knode->failed, &failed, link);
     do {
         rc = read_pages(io, 1);
-    } while (rc > 0 && --n > 0 && io->offset < MIN(io->end, knode->attr.size) &&
+    } while (rc > 0 &&
+             io->offset < MIN(MIN(io->end, failed.end), knode->attr.size) &&
              page_find(knode, io->offset / PAGE_BYTES) == NULL);
+    LIST_REMOVE(&failed, link);
     return rc;
 }
 
