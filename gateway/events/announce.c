@@ -127,7 +127,8 @@ bool announce_awaits_close(const struct delivery *delivery, uint64_t ino)
 }
 
 /* The scan of a moved directory sees the present. Only the feed can tell
- * whether a file that has changed after the move is finished. */
+ * whether a file that may have changed after the move is finished. The two
+ * times may be equal, or come from different clocks. */
 static int announce_scanned(struct delivery *delivery,
                             const char *path,
                             const struct fs_info *info)
@@ -141,7 +142,7 @@ static int announce_scanned(struct delivery *delivery,
     if (announce_awaits_close(delivery, info->ino)) {
         return announce_when_closed(delivery, path, info->ino);
     }
-    if (info->ctime_ns <= move->time_ns) {
+    if (info->ctime_ns < move->time_ns - CLOCKS_APART_NS) {
         return announce_object(delivery, path, info);
     }
     open = new_write(delivery, path, info->ino);

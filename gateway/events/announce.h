@@ -2,7 +2,12 @@
  * Paths begin with the bucket. Errors are those of delivery.h. */
 #pragma once
 
+#include "common/clock.h"
+
 #include "gateway/events/delivery.h"
+
+/* The most by which the times of two clients differ. */
+#define CLOCKS_APART_NS (2 * CLOCK_WRONG_MS * NS_PER_MS)
 
 /* Report the creation of the object at `path`, if `info` is one. */
 MUST_CHECK int announce_object(struct delivery *delivery,

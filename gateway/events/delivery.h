@@ -47,10 +47,11 @@ struct delivery {
     int64_t complete_ns;
     bool has_gap;
 
-    /* Owned, or NULL: a cursor after the provisional changes that are older
-     * than `horizon_ms`. */
+    /* Owned, or NULL: a cursor after all that the scans before `horizon_ms`
+     * have seen. */
     char *horizon;
     int64_t horizon_ms;
+    int64_t settled_ms; /* of the last horizon that the feed has passed */
 
     uint64_t stored_turn; /* the next save replaces it with `turn` */
     uint64_t progress_ino;

@@ -83,8 +83,11 @@ static int end_provisional(struct delivery *delivery)
     int rc = 0;
 
     if (delivery->horizon == NULL) {
-        return next != NULL && next->stored->is_provisional &&
-                       feed_n_unreachable(delivery->feed) == 0
+        bool is_needed =
+            next != NULL && (next->stored->is_provisional ||
+                             delivery->open.moved_ms >= delivery->settled_ms);
+
+        return is_needed && feed_n_unreachable(delivery->feed) == 0
                    ? set_horizon(delivery)
                    : 0;
     }
@@ -101,6 +104,7 @@ static int end_provisional(struct delivery *delivery)
     }
     free(delivery->horizon);
     delivery->horizon = NULL;
+    delivery->settled_ms = delivery->horizon_ms;
     return rc;
 }
 

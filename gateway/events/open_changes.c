@@ -47,6 +47,9 @@ int open_changes_add(struct open_changes *set,
     open_changes_remove(
         set, open_changes_find(set, change->kind, change->path, change->ino));
     copy->added_ms = clock_mono_ms();
+    if (change->kind == OPEN_MOVE) {
+        set->moved_ms = copy->added_ms;
+    }
     hash_table_insert(
         &set->table, &copy->link,
         hash_buffer(change->kind, change->path.data, change->path.len));

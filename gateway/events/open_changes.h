@@ -28,6 +28,7 @@ struct open_changes {
     struct hash_table writes;         /* those by their inodes */
     TAILQ_HEAD(, open_change) by_age; /* provisional, then oldest first */
     size_t size;                      /* of all, encoded */
+    int64_t moved_ms;                 /* when the last OPEN_MOVE was added */
 };
 
 void open_changes_init(struct open_changes *set);

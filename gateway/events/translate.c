@@ -450,6 +450,26 @@ struct trace {
     int64_t read_ns;   /* only moves that were read before this are left */
 };
 
+/* Whether the scan of a moved directory may have come after the change. The two
+ * times are of different clocks, so a close call is left to the horizon. */
+static bool may_have_missed(const struct step *step,
+                            const struct open_change *move,
+                            int64_t change_ns)
+{
+    const struct delivery *delivery = step->delivery;
+    const int64_t scanned_ns = move->stored->time_ns;
+
+    assert(move->stored->kind == OPEN_MOVE);
+    if (scanned_ns >= change_ns || scanned_ns < change_ns - CLOCKS_APART_NS) {
+        return scanned_ns >= change_ns;
+    }
+    if (delivery->horizon != NULL && move->added_ms < delivery->horizon_ms &&
+        !feed_is_before(delivery->feed, step->change, delivery->horizon)) {
+        return false;
+    }
+    return move->added_ms >= delivery->settled_ms;
+}
+
 /* Undo the latest move of a directory above the path whose scan came after the
  * change. Returns whether there is one. */
 static bool trace_back(struct step *step, struct trace *trace)
@@ -465,8 +485,8 @@ static bool trace_back(struct step *step, struct trace *trace)
         const Gabion__S3__OpenChange *move =
             found != NULL ? found->stored : NULL;
 
-        if (move != NULL && move->time_ns >= trace->change_ns &&
-            move->time_ns < trace->read_ns &&
+        if (move != NULL && move->time_ns < trace->read_ns &&
+            may_have_missed(step, found, trace->change_ns) &&
             (latest == NULL || move->time_ns > latest->time_ns)) {
             latest = move;
         }
@@ -477,9 +497,10 @@ static bool trace_back(struct step *step, struct trace *trace)
     trace->path = arena_printf(
         &step->arena, "%.*s%s", (int)latest->old_path.len,
         (const char *)latest->old_path.data, path + latest->path.len);
-    trace->change_ns = latest->moved_ns != 0
-                           ? MIN(trace->change_ns, latest->moved_ns)
-                           : trace->change_ns;
+    trace->change_ns =
+        latest->moved_ns != 0
+            ? MIN(trace->change_ns, latest->moved_ns - CLOCKS_APART_NS)
+            : trace->change_ns;
     trace->read_ns = latest->time_ns;
     return true;
 }

@@ -104,6 +104,7 @@ class Follower:
 
     def rescan(self, path=""):
         self.n_gaps += 1
+        self.history.append(f"gap {path}")
         self.take_tree(path)
 
     def differences(self, tree):

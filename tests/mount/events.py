@@ -171,7 +171,7 @@ def describe(follower, paths):
     names = {name for path in paths[:3] for name in path.split("/")[-2:]}
     with follower.lock:
         events = [line for line in follower.history
-                  if names & {word.split("/")[-1] for word in line.split()}]
+                  if line == "gap " or names & {word.split("/")[-1] for word in line.split()}]
     shown = {path: path in follower.copy for path in paths[:10]}
     return f"{type(follower).__name__}, which has {shown}, after {events[-40:]}"
 

@@ -1,5 +1,5 @@
 # One test for all files, so that they share a cluster.
-test('s3', files('run.sh'), args: [meson.project_build_root()],
+test('s3', files('run.sh'), args: [meson.project_build_root()], depends: skew_clock,
   env: {'GABION_SESSION_NICE': '-3'}, suite: 's3', priority: 120, timeout: 1200)
 
 test('s3_dev_cluster', files('dev_cluster.sh'), args: [meson.project_build_root()],

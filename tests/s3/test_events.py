@@ -6,6 +6,8 @@ import re
 import shutil
 import signal
 import ssl
+import struct
+import subprocess
 
 import s3test
 import webhooks
@@ -334,6 +336,66 @@ class Delivery(webhooks.TestCase):
             hook.wait_for("Put later")
             self.assertNotIn("Put new/upload", hook.events())
         hook.wait_for("Put new/upload")
+
+    def with_clock(self, seconds):
+        """The prefix of a command whose clock is off, by less than the cluster corrects."""
+        path = self.temporary_directory() / "clock"
+        path.write_bytes(struct.pack("q", seconds))
+        return ["env", f"LD_PRELOAD={s3test.BUILD}/tests/mount/libskew_clock.so",
+                f"GABION_TEST_CLOCK_SKEW={path}",
+                f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"]
+
+    def test_a_gateway_whose_clock_is_behind_reports_what_a_moved_directory_has_lost(self):
+        hook = self.webhook()
+        gateway = self.enterContext(self.gateway(hook, prefix=self.with_clock(-1)))
+        self.configure(gateway, hook.rule())
+        self.put("old/key")
+        hook.wait_for("Put old/key")
+        with paused(gateway, hook):
+            (self.directory / "old").rename(self.directory / "new")
+            self.delete("new/key")
+        hook.wait_for("Delete old/key")
+
+    def test_an_open_file_in_a_directory_that_a_fast_clock_has_moved_is_not_reported(self):
+        hook = self.webhook()
+        gateway = self.enterContext(self.gateway(hook))
+        self.configure(gateway, hook.rule())
+        ahead = self.temporary_directory()
+        source = f"{os.environ['GABION_CLUSTER']}:{s3test.BUCKETS}/{self.bucket}"
+        subprocess.run([*self.with_clock(1), s3test.BUILD / "fusefs/gabion-fusefs", source, ahead],
+                       check=True)
+        self.addCleanup(subprocess.run, ["fusermount3", "-u", ahead], check=True)
+        (self.directory / "old").mkdir()
+        with paused(gateway, hook):
+            (ahead / "old").rename(ahead / "new")
+            file = self.enterContext(open(self.directory / "new/upload", "wb", buffering=0))
+            os.fsync(file.fileno())
+        self.put("later")
+        hook.wait_for("Put later")
+        self.assertNotIn("Put new/upload", hook.events())
+        file.close()
+        hook.wait_for("Put new/upload")
+
+    def test_a_file_that_a_command_has_left_unfinished_is_not_reported(self):
+        def gabion(*words, **options):
+            return subprocess.run([s3test.BUILD / "ctl/gabion", *words], capture_output=True,
+                                  timeout=s3test.TIMEOUT, **{"check": True} | options).stdout
+
+        hook = self.webhook(quiet="1s")
+        self.configure(self.enterContext(self.gateway(hook)), hook.rule())
+        source = s3test.MOUNTED_BUCKETS.parent / self.bucket
+        source.mkdir()
+        (source / "large").write_bytes(os.urandom(3 << 20))
+        gabion("snapshot", "create", source, "one")
+        stream, target = gabion("send", f"{source}@one"), f"{s3test.BUCKETS}/{self.bucket}/copy"
+        gabion("receive", target, input=stream[:2 << 20], check=False)
+        self.assertTrue((self.directory / "copy/large").exists())
+        with open(self.directory / "open", "wb", buffering=0) as file:
+            file.write(b"1")
+            hook.wait_for("Put open")
+        self.assertNotIn("Put copy/large", hook.events())
+        gabion("receive", target, input=stream)
+        hook.wait_for("Put copy/large")
 
     def test_waiting_events_outlast_their_files_and_their_bucket(self):
         hook = self.webhook()

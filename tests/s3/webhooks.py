@@ -96,10 +96,10 @@ class TestCase(s3test.TestCase):
     def webhook(self, **settings):
         return self.enterContext(Webhook(**settings))
 
-    def gateway(self, *hooks):
+    def gateway(self, *hooks, prefix=()):
         config = self.temporary_directory() / "s3.conf"
         config.write_text("".join(hook.section() for hook in hooks))
-        return s3test.Gateway("--config", config, "--metrics", "127.0.0.1:0")
+        return s3test.Gateway("--config", config, "--metrics", "127.0.0.1:0", prefix=prefix)
 
     def configure(self, gateway, *rules, **others):
         s3test.client(self.user, gateway.endpoint).put_bucket_notification_configuration(
