@@ -17,6 +17,7 @@
 #include "fusefs/guard.h"
 #include "fusefs/mount.h"
 #include "fusefs/mountpoint.h"
+#include "fusefs/ops/seek_size.h"
 #include "fusefs/options.h"
 #include "fusefs/remount.h"
 #include "fusefs/respawn.h"
@@ -212,6 +213,9 @@ int main(int argc, char **argv)
     }
     if (argc == 1 && strcmp(argv[0], ECHO_NAME) == 0) {
         echo_call_run();
+    }
+    if (argc == 1 && strcmp(argv[0], SEEK_SIZE_NAME) == 0) {
+        seek_size_run();
     }
     if (argc == 1 && strcmp(argv[0], AUTO_UNMOUNT_NAME) == 0) {
         auto_unmount_run();

@@ -135,13 +135,22 @@ struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir);
  * directory of snapshots in place of ".". */
 void fs_cache_show_snapdir(struct fs_dir *dir);
 
+enum fs_lowering {
+    FS_LOWERING_NEEDLESS, /* the thread does not seek */
+    FS_LOWERING_DONE,     /* the kernel's size is no larger */
+    FS_LOWERING_FAILED,   /* only the reply can lower it */
+};
+
+/* Give the kernel a smaller size of the file in which `thread` may seek. */
+typedef enum fs_lowering fs_size_lowerer(uint32_t thread, uint64_t size);
+
 /* fs_getattr() before `thread` reads from the cache or seeks: `done` is called
  * once stale pages are gone, and the cache has the size. `attr` is NULL after
  * an error. */
 typedef void fs_attr_cb(void *context, int rc, const struct fs_attr *attr);
 void fs_cache_getattr(struct fs_file *file,
                       uint32_t thread,
-                      system_call_probe *probe,
+                      fs_size_lowerer *lower,
                       fs_attr_cb *done,
                       void *context);
 

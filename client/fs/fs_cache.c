@@ -168,19 +168,23 @@ static void finish_getattr(const void *argument)
     result->done(result->context, 0, &attr);
 }
 
-/* Only a reply or a READ can lower the kernel's size. A refresh would make the
- * kernel discard the reply, and lseek(2) sends no READ. */
+/* Only a reply or a READ can lower the kernel's size, and lseek(2) sends no
+ * READ. Returns whether that is left to this reply, which a refresh would make
+ * the kernel discard. */
 static bool needs_smaller_size(struct inode *inode,
                                uint32_t thread,
-                               system_call_probe *probe)
+                               fs_size_lowerer *lower)
 {
-    return inode_size_has_shrunk(inode, fs_attr_last(inode).size) &&
-           probe(thread).kind != SYSTEM_CALL_OTHER;
+    const uint64_t size = fs_attr_last(inode).size;
+    const bool has_shrunk = inode_size_has_shrunk(inode, size);
+
+    return (has_shrunk || inode_size_was_larger(inode, size)) &&
+           lower(thread, size) == FS_LOWERING_FAILED && has_shrunk;
 }
 
 void fs_cache_getattr(struct fs_file *file,
                       uint32_t thread,
-                      system_call_probe *probe,
+                      fs_size_lowerer *lower,
                       fs_attr_cb *done,
                       void *context)
 {
@@ -189,6 +193,7 @@ void fs_cache_getattr(struct fs_file *file,
         .client = client, .use = ATTR_FOR_READ, .done = done, .context = context
     };
     int rc = fs_check_handle(file);
+    bool is_urgent;
 
     if (rc == 0) { /* the file may be closed as soon as `done` is called */
         rc =
@@ -200,10 +205,10 @@ void fs_cache_getattr(struct fs_file *file,
     }
     inode_pages_begin_getattr(result.inode);
     rc = fs_revalidate(client, result.inode, true, &result.attr);
+    is_urgent = rc == 0 && needs_smaller_size(result.inode, thread, lower);
     if (rc != 0) {
         done(context, fs_stale_if_missing(rc), NULL);
-    } else if (fs_attr_is_in_cache(result.inode, &result.attr) ||
-               needs_smaller_size(result.inode, thread, probe)) {
+    } else if (fs_attr_is_in_cache(result.inode, &result.attr) || is_urgent) {
         finish_getattr(&result);
     } else {
         inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);

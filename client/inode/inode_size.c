@@ -306,6 +306,12 @@ bool inode_size_has_shrunk(struct inode *inode, uint64_t size)
            inode->pages.kernel_size != UNKNOWN;
 }
 
+bool inode_size_was_larger(struct inode *inode, uint64_t size)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return size < inode->pages.longest_size;
+}
+
 void inode_size_extended(struct inode *inode, uint64_t end)
 {
     struct inode_pages *pages = &inode->pages;

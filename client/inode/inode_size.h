@@ -51,6 +51,9 @@ bool inode_size_require(struct inode *inode, uint64_t size);
 /* Whether the kernel has yet to be given a size as small as this. */
 bool inode_size_has_shrunk(struct inode *inode, uint64_t size);
 
+/* Whether it may have kept a larger one, by discarding a reply. */
+bool inode_size_was_larger(struct inode *inode, uint64_t size);
+
 /* A request has succeeded after which the kernel raises its size to `end`, if
  * that is larger, without being given attributes. */
 void inode_size_extended(struct inode *inode, uint64_t end);

@@ -247,6 +247,19 @@ struct system_call caller_system_call(uint32_t tid)
                                  hash_buffer(0, call.text, strlen(call.text)) };
 }
 
+int caller_open_file(uint32_t tid)
+{
+    struct call call = { .number = 0 };
+    char path[64];
+
+    if (!read_call(tid, &call)) {
+        return -1;
+    }
+    (void)snprintf(path, sizeof path, "/proc/%u/fd/%u", tid,
+                   (unsigned)call.arguments[0]);
+    return open(path, O_PATH | O_CLOEXEC);
+}
+
 enum path_use {
     PATH_CREATED,
     PATH_MOVED, /* like PATH_CREATED, and it follows the path of a source */

@@ -25,6 +25,10 @@ enum caller_state caller_state(uint32_t tid);
  * until the thread sleeps, for about a second at most. */
 system_call_probe caller_system_call;
 
+/* Open the descriptor that is the first argument of the thread's system call,
+ * with O_PATH. Sends no request. Returns it, or -1. */
+int caller_open_file(uint32_t tid);
+
 /* Get the IDs with which the thread accesses files. They are left alone, and
  * the result is false, if the thread is not visible or may be acting with other
  * IDs than /proc shows. The thread must be waiting for a request that execve(2)

@@ -18,6 +18,7 @@ fusefs_sources += files(
   'ops_snapshot.c',
   'ops_xattr.c',
   'overlay.c',
+  'seek_size.c',
   'snapdir.c',
   'statx.c',
   'syncfs.c',

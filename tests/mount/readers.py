@@ -138,6 +138,26 @@ def check_truncations():
         assert found == data, f"{way} has read {len(found)} bytes of {set(found)}, not {len(data)}"
 
 
+def check_seeks_after_cuts():
+    """Each change of the file's times is an invalidation, for which the kernel discards replies."""
+    writer = os.open(THERE / "sought", os.O_RDWR | os.O_CREAT)
+    fd, stop = os.open(HERE / "sought", os.O_RDWR), threading.Event()
+
+    def touch():
+        while not stop.is_set():
+            os.utime(THERE / "sought")
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        job = pool.submit(touch)
+        try:
+            for size in [9000, 100] * N_CHANGES:
+                os.ftruncate(writer, size)
+                assert (found := os.lseek(fd, 0, os.SEEK_END)) == size, f"{found}, not {size}"
+        finally:
+            stop.set()
+        job.result()
+
+
 def check_readers_after_a_cut():
     """The kernel takes its size from only the first of several short READs that are in flight."""
     part = 1 << 18
@@ -182,6 +202,7 @@ def main():
         check(kind, f"{name}-locked", kind.strict, [], False)
     check(Log, "log-alone", [], silent, False)
     check_truncations()
+    check_seeks_after_cuts()
     check_readers_after_a_cut()
     check_write_beyond_the_end()
 
