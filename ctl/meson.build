@@ -1,27 +1,4 @@
-ctl_sources = files(
-  'backup.c',
-  'client.c',
-  'client_command.c',
-  'cluster_command.c',
-  'cluster_policy.c',
-  'create.c',
-  'durability_command.c',
-  'host_setup.c',
-  'identities.c',
-  'join.c',
-  'maintenance.c',
-  'mounts.c',
-  'nines.c',
-  'node.c',
-  'node_command.c',
-  'path_policy.c',
-  's3_command.c',
-  's3_key.c',
-  's3_user.c',
-  'scrub.c',
-  'settings.c',
-  'shards.c',
-)
+ctl_sources = []
 subdir('util')
 subdir('host')
 subdir('setup')
@@ -31,6 +8,10 @@ subdir('fsck')
 subdir('dashboard')
 subdir('notify')
 subdir('watch')
+subdir('policy')
+subdir('node')
+subdir('cluster')
+subdir('identity')
 subdir('server')
 subdir('disk')
 

@@ -1,34 +1,12 @@
-fusefs_sources = files(
-  'auto_unmount.c',
-  'companion.c',
-  'crash.c',
-  'daemon.c',
-  'fuseblk.c',
-  'guard.c',
-  'idmap.c',
-  'manager.c',
-  'mount.c',
-  'mount_connect.c',
-  'mount_monitor.c',
-  'mount_signals.c',
-  'mountpoint.c',
-  'netdev.c',
-  'option_list.c',
-  'options.c',
-  'remount.c',
-  'respawn.c',
-  'scope.c',
-  'sleep_gate.c',
-  'sleep_hold.c',
-  'sleep_watch.c',
-  'succession.c',
-  'syslog_forwarder.c',
-  'takeover.c',
-  'upgrade.c',
-  'upgrade_command.c',
-)
+fusefs_sources = []
 subdir('echo')
 subdir('ops')
+subdir('options')
+subdir('system')
+subdir('process')
+subdir('sleep')
+subdir('mount')
+subdir('handover')
 
 fusefs_lib = static_library('fusefs', fusefs_sources,
   c_args: '-DFUSE_USE_VERSION=312', dependencies: [client, fuse3, libmount, systemd])

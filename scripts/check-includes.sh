@@ -11,7 +11,7 @@ bad=0
 shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc+common/rpc/express+common/rpc/grpc,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health})
 library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,snapshot,feed,bulk,handover})
-mount=(fusefs/ops fusefs+fusefs/echo)
+mount=(fusefs/{ops,options,system,process,sleep,echo} fusefs/mount+fusefs/handover fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,sts,lock,object,bucket,multipart,lifecycle,events} gateway)
 node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
@@ -19,8 +19,10 @@ node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,feed,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 commands=(cli cli/{output,admin})
-tool=(ctl/{util,host,setup,tree,tree/trash,status,fsck,dashboard,notify,watch} ctl ctl/server ctl/disk)
-transfer=(transfer/{stream,diff,apply,convert,carry,send,receive,store,archive,extract,mirror} transfer)
+tool=(ctl/{util,host,setup,tree,tree/trash,status,fsck,dashboard,notify,watch}
+    ctl/{policy,node,cluster,identity,server,disk} ctl)
+transfer=(transfer/{stream,diff,command,apply,snapshot,convert,carry,send,receive,store,archive,extract}
+    transfer/replication+transfer/backup transfer/mirror transfer)
 # The commands that need the parsers and the decisions of the gateway.
 s3_commands=(transfer/{identity,s3,minio})
 driver=(csi/{call,store} csi)
@@ -101,8 +103,8 @@ home 'gnutls' '^gateway/http/exchange\.c'
 home 'expat' '^(gateway/protocol/xml_reader|transfer/store/s3_document)\.c'
 home 'curl' '^(gateway/events/webhook_client|gateway/sts/issuers|transfer/store/s3_client)\.c'
 home 'minizip' '^transfer/minio/export\.c'
-home 'libmount' '^fusefs/netdev\.c'
-home 'systemd' '^(storaged/(journal|notify)\.c|fusefs/(manager|scope|syslog_forwarder)\.c|tests/sim/)'
+home 'libmount' '^fusefs/system/netdev\.c'
+home 'systemd' '^(storaged/(journal|notify)\.c|fusefs/(system/(manager|scope)|process/syslog_forwarder)\.c|tests/sim/)'
 home 'fuse' '^(fusefs/|tests/bench/(hdd|limit))'
 home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/log/raft_log|tests/)'
 home 'raft\.h' '^storaged/raft/'

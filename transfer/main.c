@@ -12,7 +12,7 @@
 #include "common/log.h"
 
 #include "client/bulk/bulk.h"
-#include "transfer/command.h"
+#include "transfer/command/command.h"
 
 typedef int command_fn(const struct command_run *run);
 

@@ -1,27 +1,4 @@
-transfer_sources = files(
-  'archive_command.c',
-  'backup_access.c',
-  'backup_command.c',
-  'backup_identity.c',
-  'backup_record.c',
-  'backup_snapshot.c',
-  'command.c',
-  'convert_command.c',
-  'diff_command.c',
-  'extract_command.c',
-  'mirror_check.c',
-  'mirror_command.c',
-  'mirror_promote.c',
-  'mirror_switch.c',
-  'mirror_work.c',
-  'read_hold.c',
-  'receive_command.c',
-  'report.c',
-  'restore_command.c',
-  'send_command.c',
-  'verify_command.c',
-  'verify_record.c',
-)
+transfer_sources = []
 subdir('stream')
 subdir('diff')
 subdir('apply')
@@ -32,6 +9,10 @@ subdir('receive')
 subdir('store')
 subdir('archive')
 subdir('extract')
+subdir('command')
+subdir('snapshot')
+subdir('replication')
+subdir('backup')
 subdir('mirror')
 subdir('identity')
 subdir('s3')

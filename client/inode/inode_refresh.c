@@ -440,9 +440,10 @@ void inode_pages_drop_last(struct inode *inode, bool has_other_writers)
 /* ------------------------------------------------------------ revalidation */
 
 /* A GETATTR is about to do the same. A thread that waits for the page of a READ
- * cannot be killed (see fusefs/guard.h), so the scanner prefers a quiet moment.
- * It must not cross a READ that is to lower the size either (inode_size.c).
- * After a crash, the kernel may hold one that this process has yet to see. */
+ * cannot be killed (see fusefs/process/guard.h), so the scanner prefers a quiet
+ * moment. It must not cross a READ that is to lower the size either
+ * (inode_size.c). After a crash, the kernel may hold one that this process has
+ * yet to see. */
 static bool is_due_locked(const struct inode_pages *pages)
 {
     bool may_be_read =

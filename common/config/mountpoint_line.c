@@ -45,7 +45,8 @@ bool mountpoint_is_gabion(const struct mountpoint_line *line)
            strcmp(line->type, "fuseblk.gabion") == 0;
 }
 
-/* The source of a fuseblk mount cannot end in a slash: see fusefs/fuseblk.h. */
+/* The source of a fuseblk mount cannot end in a slash: see
+ * fusefs/system/fuseblk.h. */
 static void complete_source(struct mountpoint_line *line)
 {
     size_t n = strlen(line->source);

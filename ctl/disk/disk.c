@@ -17,13 +17,13 @@
 #include "common/config.h"
 #include "common/rpc_address.h"
 #include "common/thread/backoff.h"
-#include "ctl/cluster_policy.h"
 #include "ctl/disk/disk_change.h"
 #include "ctl/disk/disk_server.h"
 #include "ctl/host/host_copy.h"
 #include "ctl/host/host_service.h"
-#include "ctl/host_setup.h"
-#include "ctl/node.h"
+#include "ctl/node/host_setup.h"
+#include "ctl/node/node.h"
+#include "ctl/policy/cluster_policy.h"
 
 #define MAP_TIMEOUT_MS 4000
 

@@ -11,6 +11,7 @@ ctl_sources += files(
   'object_states.c',
   'page_check.c',
   'quick_check.c',
+  'scrub.c',
   'scrub_replicas.c',
   'usage_audit.c',
 )

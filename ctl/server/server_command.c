@@ -9,9 +9,9 @@
 #include "cli/command_list.h"
 #include "common/config.h"
 #include "common/rpc_address.h"
-#include "ctl/nines.h"
+#include "ctl/identity/s3_user.h"
 #include "ctl/notify/notify.h"
-#include "ctl/s3_user.h"
+#include "ctl/policy/nines.h"
 #include "ctl/server/server.h"
 
 #define S3_PORT 9000

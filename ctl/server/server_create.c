@@ -6,7 +6,7 @@
 #include "cli/node_files.h"
 #include "common/crypto/key_file.h"
 #include "common/tls/authority.h"
-#include "ctl/create.h"
+#include "ctl/cluster/create.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_state.h"

@@ -12,7 +12,7 @@
 #include "cli/node_files.h"
 #include "common/config.h"
 #include "common/fd_io.h"
-#include "ctl/create.h"
+#include "ctl/cluster/create.h"
 #include "ctl/host/host_control.h"
 
 /* What a disk gets before its node. */

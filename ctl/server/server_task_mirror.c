@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "cli/node_files.h"
-#include "ctl/cluster_policy.h"
+#include "ctl/policy/cluster_policy.h"
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
 #include "ctl/status/change_check.h"

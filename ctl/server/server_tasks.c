@@ -11,7 +11,7 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "ctl/host/host_copy.h"
-#include "ctl/node.h"
+#include "ctl/node/node.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_successor.h"

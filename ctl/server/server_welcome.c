@@ -8,7 +8,7 @@
 #include "cli/local_cluster.h"
 #include "common/object/ec.h"
 #include "common/object/policy.h"
-#include "ctl/create.h"
+#include "ctl/cluster/create.h"
 #include "ctl/host/host_mounts.h"
 #include "ctl/server/server_tasks.h"
 #include "ctl/status/forecast.h"

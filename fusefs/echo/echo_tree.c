@@ -8,7 +8,7 @@
 #include <sys/sysmacros.h>
 
 #include "common/mix64.h"
-#include "fusefs/mountpoint.h"
+#include "fusefs/system/mountpoint.h"
 
 /* Names of different ages can form a cycle. */
 #define DEPTH_MAX 4096u

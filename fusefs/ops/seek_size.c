@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fusefs/companion.h"
+#include "fusefs/process/companion.h"
 #include "fusefs/ops/caller.h"
 
 /* The child's requests wait while the client is handed over. */

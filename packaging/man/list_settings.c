@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "cluster/map/cluster_settings.h"
-#include "fusefs/option_list.h"
+#include "fusefs/options/option_list.h"
 #ifdef HAS_SERVERS
 #include "storaged/daemon_options.h"
 #endif

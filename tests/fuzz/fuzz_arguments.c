@@ -10,8 +10,8 @@
 
 #include "cli/command_list.h"
 #include "cli/tree_arguments.h"
-#include "ctl/client_command.h"
-#include "ctl/node.h"
+#include "ctl/identity/client_command.h"
+#include "ctl/node/node.h"
 #include "storaged/daemon_options.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -12,7 +12,7 @@
 
 #include "cluster/map/cluster_map.h"
 #include "common/config.h"
-#include "fusefs/options.h"
+#include "fusefs/options/options.h"
 #include "storaged/daemon_options.h"
 #include "tests/fuzz/fuzz.h"
 

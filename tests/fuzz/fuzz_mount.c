@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "common/rpc_address.h"
-#include "fusefs/mountpoint.h"
-#include "fusefs/options.h"
+#include "fusefs/options/options.h"
+#include "fusefs/system/mountpoint.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "client/api/mount_source.h"

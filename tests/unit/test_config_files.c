@@ -11,7 +11,7 @@
 #include <check.h>
 
 #include "cluster/map/cluster_map.h"
-#include "fusefs/options.h"
+#include "fusefs/options/options.h"
 #include "storaged/daemon_options.h"
 #include "tests/run_suite.h"
 

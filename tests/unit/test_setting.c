@@ -6,7 +6,7 @@
 #include "cluster/map/cluster_settings.h"
 #include "common/config/setting.h"
 #include "common/feature.h"
-#include "fusefs/option_list.h"
+#include "fusefs/options/option_list.h"
 #include "storaged/daemon_options.h"
 #include "tests/run_suite.h"
 

@@ -1,9 +1,9 @@
 /* What the commands of `gabion s3 user` share that run in gabion-transfer. */
 #pragma once
 
-#include "ctl/s3_key.h"
+#include "ctl/identity/s3_key.h"
 
-#include "transfer/command.h"
+#include "transfer/command/command.h"
 
 /* Call s3_edit_run() with the connection of `run`. */
 MUST_CHECK int identity_command_edit(const struct command_run *run,

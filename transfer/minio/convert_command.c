@@ -5,7 +5,7 @@
 
 #include "common/fd_io.h"
 
-#include "transfer/command.h"
+#include "transfer/command/command.h"
 #include "transfer/minio/conversion.h"
 #include "transfer/minio/export.h"
 #include "transfer/s3/document.h"

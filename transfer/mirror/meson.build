@@ -1,10 +1,15 @@
 transfer_sources += files(
+  'mirror_check.c',
+  'mirror_command.c',
   'mirror_compare.c',
   'mirror_freeze.c',
   'mirror_plan.c',
+  'mirror_promote.c',
   'mirror_pull.c',
   'mirror_schedules.c',
   'mirror_service.c',
+  'mirror_switch.c',
+  'mirror_work.c',
   'site.c',
   'site_rules.c',
 )

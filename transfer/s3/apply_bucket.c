@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "common/feature.h"
-#include "ctl/client.h"
+#include "ctl/identity/client.h"
 #include "ctl/server/server_tasks.h"
 
 #include "gateway/access/access.h"

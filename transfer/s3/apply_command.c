@@ -5,7 +5,7 @@
 #include "cli/admin/s3_master.h"
 
 #include "gateway/auth/users.h"
-#include "transfer/command.h"
+#include "transfer/command/command.h"
 #include "transfer/s3/apply.h"
 
 #define DEFAULT_BUCKETS "/buckets"

@@ -6,7 +6,7 @@
 #include "cli/admin/s3_identity.h"
 #include "common/config.h"
 #include "common/config/text_file.h"
-#include "ctl/s3_user.h"
+#include "ctl/identity/s3_user.h"
 
 #include "gateway/access/bucket_policy.h"
 #include "gateway/protocol/date.h"

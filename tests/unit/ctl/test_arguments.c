@@ -10,8 +10,8 @@
 #include "cli/argument_values.h"
 #include "cli/command_list.h"
 #include "cli/tree_arguments.h"
-#include "ctl/client_command.h"
-#include "ctl/create.h"
+#include "ctl/cluster/create.h"
+#include "ctl/identity/client_command.h"
 #include "tests/run_suite.h"
 
 #define ARGS_MAX 12

@@ -15,7 +15,7 @@
 #include "cluster/calls/cluster_client.h"
 #include "cluster/identity/renewal.h"
 #include "common/clock.h"
-#include "ctl/join.h"
+#include "ctl/node/join.h"
 #include "proto/services.pb-c.h"
 #include "storaged/node.h"
 #include "tests/lib/identity_files.h"

@@ -9,7 +9,7 @@
 
 #include <check.h>
 
-#include "fusefs/mountpoint.h"
+#include "fusefs/system/mountpoint.h"
 #include "tests/run_suite.h"
 
 static char dir[64];

@@ -7,7 +7,7 @@
 
 #include <check.h>
 
-#include "fusefs/options.h"
+#include "fusefs/options/options.h"
 #include "tests/run_suite.h"
 
 #include "client/api/mount_source.h"

@@ -8,7 +8,7 @@
 
 #include "client/api/system_call.h"
 
-/* Descriptors, as in fusefs/succession.h; -1: none. */
+/* Descriptors, as in fusefs/process/succession.h; -1: none. */
 struct fusefs_fds {
     int device;
     int origin;

@@ -7,14 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fusefs/guard.h"
-#include "fusefs/manager.h"
-#include "fusefs/mount_impl.h"
-#include "fusefs/netdev.h"
+#include "fusefs/mount/mount_impl.h"
 #include "fusefs/ops/caller.h"
-#include "fusefs/respawn.h"
-#include "fusefs/scope.h"
-#include "fusefs/sleep_watch.h"
+#include "fusefs/process/guard.h"
+#include "fusefs/process/respawn.h"
+#include "fusefs/sleep/sleep_watch.h"
+#include "fusefs/system/manager.h"
+#include "fusefs/system/netdev.h"
+#include "fusefs/system/scope.h"
 #include "tests/sim/cluster/mount/hooks.h"
 #include "tests/sim/cluster/os/process.h"
 #include "tests/sim/cluster/os/replace.h"

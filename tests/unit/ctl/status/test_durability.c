@@ -4,7 +4,7 @@
 
 #include <check.h>
 
-#include "ctl/nines.h"
+#include "ctl/policy/nines.h"
 #include "tests/lib/status_scene.h"
 #include "tests/run_suite.h"
 

@@ -16,7 +16,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_peer.h"
 #include "common/rpc/rpc_server.h"
-#include "ctl/client.h"
+#include "ctl/identity/client.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/node.h"

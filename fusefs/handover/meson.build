@@ -1,0 +1,6 @@
+fusefs_sources += files(
+  'crash.c',
+  'takeover.c',
+  'upgrade.c',
+  'upgrade_command.c',
+)

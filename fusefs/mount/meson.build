@@ -1,0 +1,6 @@
+fusefs_sources += files(
+  'mount.c',
+  'mount_connect.c',
+  'mount_monitor.c',
+  'mount_signals.c',
+)

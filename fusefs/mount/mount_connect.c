@@ -1,0 +1,121 @@
+/* The attempts of a mount to connect to its cluster. */
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/memory/group_limit.h"
+#include "common/rpc/express/express_budget.h"
+#include "fusefs/mount/mount_impl.h"
+
+#include "client/api/fs_outage.h"
+
+/* The pause between two attempts. */
+#define RETRY_PAUSE_MS 1000
+
+/* cache_size is at most this fraction of a memory limit. The other caches may
+ * take as much again, and so may the ledger (docs/sizing.md). */
+#define LIMIT_PART        4u
+#define LEDGER_LIMIT_PART 6u
+
+static bool is_interrupted(void)
+{
+    return ops_is_interrupted() || fs_outage_ends_wait();
+}
+
+static uint64_t fit_cache_size(const struct mount *mount)
+{
+    uint64_t wanted = mount->options->client.cache_size;
+    uint64_t limit = group_memory_limit("");
+    uint64_t size =
+        limit / (mount->ledger != NULL ? LEDGER_LIMIT_PART : LIMIT_PART);
+
+    size = MAX(size >> 20 << 20, CLIENT_CACHE_SIZE_MIN);
+    if (size >= wanted) {
+        return wanted;
+    }
+    log_info("cache_size is lowered to fit the control group's memory limit "
+             "cache_size=%" PRIu64 "M limit=%" PRIu64 "M",
+             size >> 20, limit >> 20);
+    return size;
+}
+
+static int connect_once(struct mount *mount,
+                        uint64_t cache_size,
+                        struct errmsg *msg)
+{
+    struct client_config config = options_client_config(mount->options);
+
+    express_budget_enable(mount->options->express);
+    config.cache_size = cache_size;
+    config.ledger = mount->ledger;
+    config.repeats_connect = true; /* so that `hard` logs its reason too */
+    if (mount->succession->is_successor) {
+        takeover_configure(mount, &config);
+    }
+    config.description =
+        (struct client_description){ .load = &mount->ops.channel.load,
+                                     .version = mount->version,
+                                     .location = mount->mountpoint };
+    msg->text[0] = '\0';
+    return fs_connect(&config, is_interrupted, &mount->ops.client, msg);
+}
+
+/* Whether the error may only mean that the nodes are not up or have no quorum,
+ * or that the clock is not set yet. */
+static bool is_transient(int rc)
+{
+    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN ||
+           rc == -ERR_NOT_YET_VALID;
+}
+
+/* A respawned client keeps trying until the signal thread ends it. */
+static bool may_retry(const struct mount *mount, int64_t start_ms)
+{
+    return mount->succession->is_successor
+               ? mount_follows_crash(mount)
+               : mount->options->client.hard ||
+                     clock_mono_ms() - start_ms < mount->options->retry_ms;
+}
+
+/* Another mount command may have succeeded while this one was waiting. */
+static int recheck_mountpoint(const struct mount *mount, struct errmsg *msg)
+{
+    char *path = NULL;
+    int rc = mountpoint_check(mount->mountpoint, &path, msg);
+
+    free(path);
+    return rc;
+}
+
+/* The mount command keeps running between the attempts. If it exited, as with
+ * NFS's `bg`, systemd would fail the mount unit and kill this process. */
+int mount_connect(struct mount *mount, struct errmsg *msg)
+{
+    int64_t start_ms = clock_mono_ms();
+    uint64_t cache_size = fit_cache_size(mount);
+    struct errmsg logged = { "" };
+    int rc = connect_once(mount, cache_size, msg);
+
+    while (is_transient(rc) && may_retry(mount, start_ms)) {
+        if (strcmp(msg->text, logged.text) != 0) {
+            logged = *msg;
+            log_warn("cannot mount yet, retrying mountpoint=%s error=\"%s\"",
+                     mount->mountpoint, msg->text);
+        }
+        if (mount_follows_crash(mount) && mount->saved->damage != NULL &&
+            !mount->options->client.hard) {
+            crash_refuse_requests(mount, RETRY_PAUSE_MS);
+        } else {
+            (void)poll(NULL, 0, RETRY_PAUSE_MS);
+        }
+        rc = connect_once(mount, cache_size, msg);
+    }
+    return rc == 0 && mount->succession->fds[SUCCESSION_DEVICE] < 0
+               ? recheck_mountpoint(mount, msg)
+               : rc;
+}

@@ -1,0 +1,175 @@
+/* The signal thread. It unmounts while the workers keep running, so that the
+ * kernel can write back pages that were changed through mmap(2). Before the
+ * filesystem is mounted, a signal ends the process immediately, unless that
+ * would lose the changes of a crashed client. */
+#include <errno.h>
+#include <signal.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/thread/lock_guard.h"
+#include "fusefs/mount/mount_impl.h"
+#include "fusefs/ops/writebacks.h"
+
+/* Interval at which the main thread is signaled to leave its loop. */
+#define WAKE_MS 50
+
+/* Once the filesystem is gone, another may have its numbers. */
+int mount_locate(struct mount *mount)
+{
+    int rc = mountpoint_locate(&mount->own);
+
+    return succession_is_connected(mount->succession) ? rc : -ENOENT;
+}
+
+/* Returns whether the mount has been removed. */
+static bool unmount(struct mount *mount, bool lazy)
+{
+    char program[] = "fusermount3";
+    char now[] = "-u";
+    char later[] = "-uz";
+
+    return mount_locate(mount) == 0 &&
+           mountpoint_run(program, lazy ? later : now, mount->own.path);
+}
+
+/* The mount is busy. Write back mapped pages, then detach it lazily. */
+static void unmount_busy(struct mount *mount)
+{
+    char program[] = "sync";
+    char file_system[] = "-f";
+    int rc = mount_locate(mount);
+
+    if (rc != 0 && rc != -EBUSY) {
+        log_warn("not unmounting: the mount is detached or hidden by another "
+                 "mountpoint=%s",
+                 mount->mountpoint);
+        return;
+    }
+    log_warn("mount is busy, detaching it mountpoint=%s", mount->mountpoint);
+    (void)mountpoint_run(program, file_system, mount->own.path);
+    if (!unmount(mount, true)) {
+        log_warn(
+            "cannot detach the mount, it is now disconnected: unmount the "
+            "filesystems below it, then run 'fusermount3 -u' mountpoint=%s",
+            mount->own.path);
+    }
+}
+
+/* Wakes the main thread, or a worker that reads the device. */
+static void do_nothing(int signal)
+{
+    (void)signal;
+}
+
+static void end_loop(struct mount *mount)
+{
+    const struct timespec pause = { .tv_nsec = WAKE_MS * 1000000L };
+
+    /* Both need the workers. */
+    fs_cache_stop(mount->ops.client);
+    writebacks_stop(mount->ops.writebacks);
+    fuse_session_exit(mount->ops.session);
+    while (!__atomic_load_n(&mount->is_over, __ATOMIC_ACQUIRE)) {
+        /* No worker may be left to notice the end of the filesystem. */
+        if (!succession_is_connected(mount->succession)) {
+            fs_expect_disconnect(mount->ops.client);
+        }
+        (void)pthread_kill(mount->main_thread, SIGUSR1);
+        (void)nanosleep(&pause, NULL);
+    }
+}
+
+static void exit_signals(sigset_t *ret_set)
+{
+    (void)sigemptyset(ret_set);
+    (void)sigaddset(ret_set, SIGTERM);
+    (void)sigaddset(ret_set, SIGINT);
+    (void)sigaddset(ret_set, SIGHUP);
+    (void)sigaddset(ret_set, SIGUSR2); /* from ourselves: the loop has ended */
+}
+
+static bool is_recovering(struct mount *mount)
+{
+    LOCK_GUARD(&mount->lock);
+    return !mount->is_attached && mount_follows_crash(mount) &&
+           !mount->inherits_nothing &&
+           !__atomic_load_n(&mount->is_over, __ATOMIC_ACQUIRE);
+}
+
+/* The inherited changes get as much time as those of any other unmount. */
+static void await_recovery(struct mount *mount)
+{
+    const struct timespec pause = { .tv_nsec = WAKE_MS * 1000000L };
+    int64_t deadline_ms = clock_mono_ms() + mount->options->client.timeout_ms;
+
+    while (is_recovering(mount)) {
+        if (clock_mono_ms() >= deadline_ms) {
+            log_error("the cluster is unreachable, so the unsaved changes from "
+                      "before the crash are lost mountpoint=%s",
+                      mount->mountpoint);
+            return;
+        }
+        (void)nanosleep(&pause, NULL);
+    }
+}
+
+/* Returns only when there is something to unmount. */
+static void end_unless_attached(struct mount *mount)
+{
+    LOCK_GUARD(&mount->lock);
+    if (!mount->is_attached) {
+        daemon_failed(mount->daemon, DAEMON_EXIT_INTERRUPTED, "interrupted");
+        _exit(DAEMON_EXIT_INTERRUPTED);
+    }
+}
+
+static void *wait_for_signals(void *context)
+{
+    struct mount *mount = context;
+    sigset_t set;
+    int signal = 0;
+
+    exit_signals(&set);
+    if (sigwait(&set, &signal) != 0 || signal == SIGUSR2) {
+        return NULL;
+    }
+    mount->is_stopping = true;
+    await_recovery(mount);
+    end_unless_attached(mount);
+    if (!succession_is_connected(mount->succession)) {
+        return NULL; /* the loop ends by itself */
+    }
+    log_info("unmounting on a signal signal=%s", sigabbrev_np(signal));
+    echo_yield(mount->echo);
+    if (!mount->succession->origin->is_by_descriptor &&
+        !unmount(mount, false)) {
+        unmount_busy(mount);
+    }
+    end_loop(mount);
+    return NULL;
+}
+
+int mount_signals_start(struct mount *mount)
+{
+    struct sigaction action = { .sa_handler = do_nothing };
+    sigset_t set;
+
+    exit_signals(&set);
+    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+    (void)sigemptyset(&action.sa_mask);
+    (void)sigaction(SIGUSR1, &action, NULL);
+    (void)sigaction(SIGUSR2, &action, NULL);
+    mount->main_thread = pthread_self();
+    return -pthread_create(&mount->signal_thread, NULL, wait_for_signals,
+                           mount);
+}
+
+void mount_signals_stop(struct mount *mount)
+{
+    __atomic_store_n(&mount->is_over, true, __ATOMIC_RELEASE);
+    (void)pthread_kill(mount->signal_thread, SIGUSR2);
+    (void)pthread_join(mount->signal_thread, NULL);
+}

@@ -1,0 +1,6 @@
+fusefs_sources += files(
+  'idmap.c',
+  'option_list.c',
+  'options.c',
+  'remount.c',
+)

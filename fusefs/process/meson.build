@@ -1,0 +1,9 @@
+fusefs_sources += files(
+  'auto_unmount.c',
+  'companion.c',
+  'daemon.c',
+  'guard.c',
+  'respawn.c',
+  'succession.c',
+  'syslog_forwarder.c',
+)

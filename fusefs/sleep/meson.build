@@ -1,0 +1,5 @@
+fusefs_sources += files(
+  'sleep_gate.c',
+  'sleep_hold.c',
+  'sleep_watch.c',
+)

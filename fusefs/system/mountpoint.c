@@ -1,0 +1,420 @@
+#include "fusefs/system/mountpoint.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
+#include <sys/wait.h>
+#include <unistd.h>
+#ifndef FSOPEN_CLOEXEC /* before glibc 2.36 */
+#include <linux/mount.h>
+#endif
+
+#include "common/config.h"
+#include "common/log.h"
+
+#define FUSE_DEVICE        "/dev/fuse"
+#define FUSE_DEVICE_NUMBER makedev(10, 229)
+#define DESCRIPTORS        "/dev/fd/"
+
+/* A dead mount fails a request at once. One that takes this long has a client.
+ */
+#define PROBE_S 2u
+
+/* The kernel queues INIT during mount(2), which may not have returned yet. */
+#define INIT_WAIT_MS 1000
+
+/* ---------------------------------------------------------------- mountinfo */
+
+int mountpoint_find(const char *path, struct mountpoint_line *ret_line)
+{
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
+    struct mountpoint_line parsed;
+    int rc = -ENOENT;
+
+    if (file == NULL) {
+        return -errno;
+    }
+    while (mountpoint_read_line(file, &parsed)) {
+        if (strcmp(parsed.path, path) == 0) {
+            *ret_line = parsed;
+            rc = 0;
+        }
+    }
+    (void)fclose(file);
+    return rc;
+}
+
+bool mountpoint_is_automounter(void)
+{
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
+    struct mountpoint_line parsed;
+    bool is_found = false;
+
+    if (file == NULL) {
+        return false;
+    }
+    while (!is_found && mountpoint_read_line(file, &parsed)) {
+        is_found = parsed.autofs_group != 0 && parsed.autofs_group == getpgrp();
+    }
+    (void)fclose(file);
+    return is_found;
+}
+
+bool mountpoint_is_helper(void)
+{
+    return strncmp(program_invocation_short_name, "mount.", strlen("mount.")) ==
+           0;
+}
+
+bool mountpoint_is_bound(const struct mountpoint_line *mount, const char *path)
+{
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
+    struct mountpoint_line parsed;
+    bool is_found = false;
+
+    if (file == NULL) {
+        return false;
+    }
+    while (!is_found && mountpoint_read_line(file, &parsed)) {
+        is_found = parsed.device_major == mount->device_major &&
+                   parsed.device_minor == mount->device_minor &&
+                   strcmp(parsed.root + 1, path) == 0;
+    }
+    (void)fclose(file);
+    return is_found;
+}
+
+static bool is_same_mount(const struct mountpoint_line *a,
+                          const struct mountpoint_line *b)
+{
+    return a->id == b->id && a->device_major == b->device_major &&
+           a->device_minor == b->device_minor;
+}
+
+static bool is_reachable(const struct mountpoint_line *mount)
+{
+    struct statx root;
+
+    return statx(AT_FDCWD, mount->path,
+                 AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT, 0,
+                 &root) == 0 &&
+           root.stx_dev_major == mount->device_major &&
+           root.stx_dev_minor == mount->device_minor;
+}
+
+int mountpoint_update(struct mountpoint_line *mount)
+{
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
+    struct mountpoint_line parsed;
+    bool is_attached = false;
+    bool has_children = false;
+
+    if (file == NULL) {
+        return -errno;
+    }
+    while (mountpoint_read_line(file, &parsed)) {
+        if (is_same_mount(&parsed, mount)) {
+            *mount = parsed;
+            is_attached = true;
+        } else if (parsed.parent_id == mount->id) {
+            has_children = true;
+        }
+    }
+    (void)fclose(file);
+    if (!is_attached) {
+        return -ENOENT;
+    }
+    return has_children ? -EBUSY : 0;
+}
+
+int mountpoint_locate(struct mountpoint_line *mount)
+{
+    int rc = mountpoint_update(mount);
+
+    return (rc == 0 || rc == -EBUSY) && !is_reachable(mount) ? -ENOENT : rc;
+}
+
+void mountpoint_set_read_only(const char *path)
+{
+    struct mount_attr attr = { .attr_set = MOUNT_ATTR_RDONLY };
+
+    (void)syscall(SYS_mount_setattr, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, &attr,
+                  sizeof attr);
+}
+
+/* ------------------------------------------------------------------- checks */
+
+static bool is_mounted(const char *path)
+{
+    struct mountpoint_line mount;
+
+    return mountpoint_find(path, &mount) == 0 && mountpoint_is_gabion(&mount);
+}
+
+/* Exit with 0 if the mount is dead. The kernel never caches statfs(2). */
+static _Noreturn void probe(const char *path)
+{
+    const struct sigaction action = { .sa_handler = SIG_DFL };
+    struct statfs unused;
+    sigset_t none;
+
+    (void)close_range(0, UINT_MAX, 0);
+    (void)sigemptyset(&none);
+    (void)pthread_sigmask(SIG_SETMASK, &none, NULL);
+    (void)sigaction(SIGALRM, &action, NULL);
+    (void)alarm(PROBE_S);
+    _exit(statfs(path, &unused) == 0 ||
+                  (errno != ENOTCONN && errno != ECONNABORTED)
+              ? 1
+              : 0);
+}
+
+/* Only a fatal signal ends a FUSE request, so a child process makes it. */
+bool mountpoint_is_dead(const char *path)
+{
+    pid_t child = is_mounted(path) ? _Fork() : -1;
+    int status = -1;
+
+    if (child == 0) {
+        probe(path);
+    }
+    while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) {
+    }
+    return status == 0;
+}
+
+/* realpath(3), which would access a dead mount if the path ended in a slash. */
+static char *resolve(const char *path)
+{
+    char trimmed[PATH_MAX];
+    size_t length = strlen(path);
+
+    while (length > 1 && path[length - 1] == '/') {
+        length--;
+    }
+    if (length >= sizeof trimmed) {
+        errno = ENAMETOOLONG;
+        return NULL;
+    }
+    memcpy(trimmed, path, length);
+    trimmed[length] = '\0';
+    return realpath(trimmed, NULL);
+}
+
+bool mountpoint_has_entries(const char *path)
+{
+    DIR *dir = is_mounted(path) ? NULL : opendir(path);
+    const struct dirent *entry;
+    bool has = false;
+
+    if (dir == NULL) {
+        return false;
+    }
+    /* No other thread has the stream. */
+    while (!has && (entry = readdir(dir)) != NULL) { /* NOLINT */
+        has =
+            strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
+    }
+    (void)closedir(dir);
+    return has;
+}
+
+static int check_device(struct errmsg *msg)
+{
+    if (access(FUSE_DEVICE, F_OK) == 0) {
+        return 0;
+    }
+    errmsg_set(msg,
+               "%s is missing: load the kernel module with 'modprobe fuse', or "
+               "pass the device to this container",
+               FUSE_DEVICE);
+    return -ENODEV;
+}
+
+static int check_directory(const char *given,
+                           const char *path,
+                           struct errmsg *msg)
+{
+    struct stat stat;
+    int rc;
+
+    if (mountpoint_is_dead(path)) {
+        return 0;
+    }
+    if (is_mounted(path)) {
+        errmsg_set(
+            msg, "mountpoint %s: a Gabion filesystem is already mounted there",
+            given);
+        return -EBUSY;
+    }
+    if (lstat(path, &stat) != 0) {
+        rc = -errno;
+        errmsg_set(msg, "mountpoint %s: %s", given, err_text(rc));
+        return rc;
+    }
+    if (!S_ISDIR(stat.st_mode)) {
+        errmsg_set(msg, "mountpoint %s is not a directory", given);
+        return -ENOTDIR;
+    }
+    return 0;
+}
+
+int mountpoint_check(const char *path, char **ret_path, struct errmsg *msg)
+{
+    char *real = resolve(path);
+    int rc;
+
+    if (real == NULL && errno == ENOTCONN) {
+        errmsg_set(msg,
+                   "mountpoint %s: stale mount, its client process has died; "
+                   "unmount it with 'fusermount3 -u %s'",
+                   path, path);
+        return -ENOTCONN;
+    }
+    if (real == NULL) {
+        rc = -errno;
+        errmsg_set(msg, "mountpoint %s: %s", path, err_text(rc));
+        return rc;
+    }
+    rc = check_directory(path, real, msg);
+    if (rc == 0) {
+        rc = check_device(msg);
+    }
+    if (rc != 0) {
+        free(real);
+        return rc;
+    }
+    *ret_path = real;
+    return 0;
+}
+
+void mountpoint_explain_used(const char *path, struct errmsg *msg)
+{
+    errmsg_set(
+        msg,
+        "mountpoint %s: another client has already served this descriptor; "
+        "mount a new one, and use -o respawn to survive crashes",
+        path);
+}
+
+int mountpoint_take_descriptor(const char *path,
+                               int *ret_fd,
+                               struct errmsg *msg)
+{
+    struct pollfd device = { .events = POLLIN };
+    struct stat stat;
+    uint64_t number;
+
+    if (strncmp(path, DESCRIPTORS, strlen(DESCRIPTORS)) != 0 ||
+        config_parse_uint(path + strlen(DESCRIPTORS), 0, INT_MAX, &number) !=
+            0) {
+        return 0;
+    }
+    device.fd = (int)number;
+    if (fstat(device.fd, &stat) == 0 && S_ISDIR(stat.st_mode)) {
+        return 0;
+    }
+    if (device.fd <= STDERR_FILENO || fstat(device.fd, &stat) != 0 ||
+        !S_ISCHR(stat.st_mode) || stat.st_rdev != FUSE_DEVICE_NUMBER) {
+        errmsg_set(msg,
+                   "mountpoint %s is not an open descriptor of " FUSE_DEVICE
+                   " above 2",
+                   path);
+        return -EBADF;
+    }
+    if (poll(&device, 1, INIT_WAIT_MS) == 0) {
+        mountpoint_explain_used(path, msg);
+        return -EBUSY;
+    }
+    if ((device.revents & POLLERR) != 0) {
+        errmsg_set(
+            msg,
+            "mountpoint %s: the descriptor has not been mounted, or its mount "
+            "was disconnected when an earlier client died; mount a new one",
+            path);
+        return -ENOTCONN;
+    }
+    (void)fcntl(device.fd, F_SETFD, FD_CLOEXEC);
+    *ret_fd = device.fd;
+    return 0;
+}
+
+bool mountpoint_run(char *program, char *option, const char *mountpoint)
+{
+    char end[] = "--";
+    char *path = strdup(mountpoint);
+    char *argv[] = { program, option, end, path, NULL };
+    int status = -1;
+    pid_t pid;
+
+    if (path != NULL &&
+        posix_spawnp(&pid, program, NULL, NULL, argv, environ) == 0) {
+        (void)waitpid(pid, &status, 0);
+    }
+    free(path);
+    return status == 0;
+}
+
+bool mountpoint_detach(const char *path)
+{
+    char program[] = "fusermount3";
+    char lazy[] = "-uz";
+
+    return umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0 ||
+           mountpoint_run(program, lazy, path);
+}
+
+void mountpoint_set_readahead(const char *path, unsigned kib)
+{
+    struct mountpoint_line mount = { 0 };
+    char name[128];
+    int fd;
+
+    if (mountpoint_find(path, &mount) != 0) {
+        return;
+    }
+    (void)snprintf(name, sizeof name, "/sys/class/bdi/%u:%u%s/read_ahead_kb",
+                   mount.device_major, mount.device_minor,
+                   mount.device_major != 0 ? "-fuseblk" : "");
+    fd = open(name, O_WRONLY | O_CLOEXEC);
+    if (fd < 0 || dprintf(fd, "%u", kib) < 0) {
+        log_debug("cannot set the kernel's read-ahead file=%s error=%s", name,
+                  err_text(errno));
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+}
+
+int mountpoint_open_private(const char *type, const char *const *options)
+{
+    int context = (int)syscall(SYS_fsopen, type, FSOPEN_CLOEXEC);
+    int rc = 0;
+
+    if (context < 0) {
+        return -errno;
+    }
+    for (; rc == 0 && options != NULL && *options != NULL; options += 2) {
+        rc = (int)syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING,
+                          options[0], options[1], 0);
+    }
+    rc = rc != 0 ? rc
+                 : (int)syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE,
+                                NULL, NULL, 0);
+    rc = rc != 0 ? rc : (int)syscall(SYS_fsmount, context, FSMOUNT_CLOEXEC, 0);
+    rc = rc >= 0 ? rc : -errno;
+    (void)close(context);
+    return rc;
+}

@@ -1,0 +1,4 @@
+transfer_sources += files(
+  'command.c',
+  'read_hold.c',
+)

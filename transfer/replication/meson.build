@@ -1,0 +1,4 @@
+transfer_sources += files(
+  'receive_command.c',
+  'send_command.c',
+)

@@ -1,0 +1,5 @@
+transfer_sources += files(
+  'diff_command.c',
+  'report.c',
+  'restore_command.c',
+)
