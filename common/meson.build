@@ -7,6 +7,7 @@ common_sources = files(
   'coarse_set.c',
   'command_line.c',
   'crc.c',
+  'database_name.c',
   'encoding.c',
   'err.c',
   'disk_outages.c',

@@ -3,7 +3,8 @@
  * The processes of SQLite in WAL mode map the file NAME-shm, and those of LMDB
  * its lock file. Mappings on two machines are not one memory. Each such process
  * holds a lock on the file's *presence byte*. Testing or taking that lock fails
- * while another mount holds it, even though it is shared.
+ * while another mount holds it, even though it is shared. The names of these
+ * files are in common/database_name.c.
  *
  * A process is admitted if it has got the lock exclusively, or while an
  * admitted process on this mount still held it. Otherwise the mount searches

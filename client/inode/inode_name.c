@@ -6,10 +6,9 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "common/database_name.h"
 
 #include "client/inode/inode_impl.h"
-
-#define WAL_SUFFIX_LENGTH (sizeof "-wal" - 1)
 
 uint64_t inode_name_hash(uint64_t parent, const char *name)
 {
@@ -87,10 +86,8 @@ static void set_locked(struct inode *inode,
                        const char *name,
                        bool is_lost)
 {
-    size_t length = strlen(name);
-    size_t stem =
-        length > WAL_SUFFIX_LENGTH ? length - WAL_SUFFIX_LENGTH : length;
-    bool is_index = strcmp(name + stem, "-shm") == 0;
+    const struct database_name file = database_name_parse(name);
+    bool is_index = file.role == DATABASE_SQLITE_WAL_INDEX;
     uint64_t old_hash = inode->name.hash;
     bool was_indexed = inode->name.is_indexed;
 
@@ -101,9 +98,10 @@ static void set_locked(struct inode *inode,
     }
     inode->found_in = parent;
     inode->name.hash = inode_name_hash(parent, name);
-    if (is_index || strcmp(name + stem, "-wal") == 0) {
+    if (is_index || file.role == DATABASE_SQLITE_WAL) {
         inode->name.is_wal_index = is_index;
-        inode->name.database = (uint32_t)hash_buffer(parent, name, stem) | 1u;
+        inode->name.database =
+            (uint32_t)hash_buffer(parent, name, file.stem_length) | 1u;
     }
     if (inode->table->indexes_names && !is_lost && inode->name.text != NULL) {
         drop_locked(inode->table, parent, name);
@@ -298,10 +296,8 @@ bool inode_name_is_lmdb_lock(struct inode_table *table, uint64_t ino)
 {
     LOCK_GUARD(&table->lock);
     const char *name = text_of(inode_find_locked(table, ino));
-    const char *suffix = strrchr(name, '-');
 
-    return strcmp(name, "lock.mdb") == 0 ||
-           (suffix != NULL && strcmp(suffix, "-lock") == 0);
+    return database_name_parse(name).role == DATABASE_LMDB_LOCK;
 }
 
 bool inode_name_is_lmdb_data_of(struct inode_table *table,
@@ -311,16 +307,13 @@ bool inode_name_is_lmdb_data_of(struct inode_table *table,
     LOCK_GUARD(&table->lock);
     const struct inode *data_inode = inode_find_locked(table, data);
     const struct inode *lock_inode = inode_find_locked(table, lock);
-    const char *stem = text_of(data_inode);
-    const char *name = text_of(lock_inode);
 
     if (data_inode == NULL || lock_inode == NULL ||
         data_inode->found_in != lock_inode->found_in) {
         return false;
     }
-    return (strcmp(stem, "data.mdb") == 0 && strcmp(name, "lock.mdb") == 0) ||
-           (strncmp(name, stem, strlen(stem)) == 0 &&
-            strcmp(name + strlen(stem), "-lock") == 0);
+    return database_name_belongs_to(text_of(lock_inode), DATABASE_LMDB_LOCK,
+                                    text_of(data_inode));
 }
 
 /* ------------------------------------------------------------------ SQLite */
@@ -347,8 +340,7 @@ static bool is_journal_locked(struct inode_table *table,
     const char *stem = inode != NULL ? inode->name.text : NULL;
 
     return name != NULL && stem != NULL && inode->found_in == parent &&
-           strncmp(name, stem, strlen(stem)) == 0 &&
-           strcmp(name + strlen(stem), "-journal") == 0;
+           database_name_belongs_to(name, DATABASE_SQLITE_JOURNAL, stem);
 }
 
 bool inode_name_is_journal(struct inode_table *table,

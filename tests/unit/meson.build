@@ -68,6 +68,7 @@ unit_tests = {
   'common/test_command_line.c': [],
   'common/test_config.c': [],
   'common/test_crc.c': [],
+  'common/test_database_name.c': [],
   'common/test_encoding.c': [],
   'common/test_err.c': [],
   'common/test_fd_io.c': [],

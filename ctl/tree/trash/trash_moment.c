@@ -6,6 +6,7 @@
 
 #include "cluster/meta/trash_key.h"
 #include "cluster/meta/trash_series.h"
+#include "common/database_name.h"
 #include "common/sorted.h"
 
 #define SECOND_NS UINT64_C(1000000000)
@@ -54,16 +55,22 @@ static bool ends_with(const char *path, const char *suffix)
            strcmp(path + length - strlen(suffix), suffix) == 0;
 }
 
+static const char *last_name(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return slash != NULL ? slash + 1 : path;
+}
+
 const char *trash_database_path(struct arena *arena, const char *path)
 {
-    const char *dash = strrchr(path, '-');
+    const char *name = last_name(path);
+    const struct database_name file = database_name_parse(name);
 
-    if (dash == NULL || dash[-1] == '/' ||
-        !(ends_with(path, "-journal") || ends_with(path, "-wal") ||
-          ends_with(path, "-shm"))) {
+    if (!database_name_is_sqlite(file.role)) {
         return NULL;
     }
-    return arena_copy(arena, path, (size_t)(dash - path));
+    return arena_copy(arena, path, (size_t)(name - path) + file.stem_length);
 }
 
 /* The newest candidate whose path is the first `length` bytes, or NULL. */
@@ -353,7 +360,8 @@ static bool is_journal_of(const struct trash_candidate *journal,
     if (!is_within(written_ns, entry->removed_ns, IN_USE_NS)) {
         return is_within(entry->removed_ns, period.first_ns, PAUSE_NS);
     }
-    return !ends_with(journal->path, "-journal") &&
+    return database_name_parse(last_name(journal->path)).role !=
+               DATABASE_SQLITE_JOURNAL &&
            entry->removed_ns >= MAX(period.first_ns, database->attr->mtime_ns);
 }
 
