@@ -44,3 +44,9 @@ const char *err_text(int error)
     }
     return text != NULL ? text : "unknown error";
 }
+
+const char *err_exec_text(int error)
+{
+    return error == ENOEXEC || error == -ENOEXEC ? strerrordesc_np(ENOEXEC)
+                                                 : err_text(error);
+}

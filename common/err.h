@@ -57,3 +57,7 @@ void err_sanitize(char *text);
 /* Describe a negative or positive errno, with the meanings listed at the top of
  * this file. Thread-safe. Returns a static string, never NULL. */
 const char *err_text(int error);
+
+/* As err_text(), for an error of execve(2) or posix_spawn(3). There, ENOEXEC
+ * has the system's meaning: the file is not a program. */
+const char *err_exec_text(int error);

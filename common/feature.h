@@ -73,6 +73,9 @@
 /* Classes of disks, tiers, and more than 1,024 nodes. */
 #define FEATURE_LEVEL_CLASSES FEATURE_LEVEL_COHERENCE
 
+/* The cluster moves the slots of an overloaded shard on its own. */
+#define FEATURE_LEVEL_BALANCER FEATURE_LEVEL_COHERENCE
+
 /* The feed records a close only if it is certain, and marks the work of
  * commands. */
 #define FEATURE_LEVEL_TRUE_EVENTS FEATURE_LEVEL_NARROW

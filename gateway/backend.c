@@ -8,7 +8,7 @@
 #include "client/api/fs_whole.h"
 #include "gateway/auth/users.h"
 #include "gateway/bucket/first_buckets.h"
-#include "gateway/events/notifier.h"
+#include "gateway/events/webhook_notifier.h"
 #include "gateway/lifecycle/lifecycle.h"
 #include "gateway/memory.h"
 #include "gateway/multipart/expiry.h"

@@ -16,7 +16,7 @@
 #include "gateway/access/cors.h"
 #include "gateway/access_log.h"
 #include "gateway/dispatch.h"
-#include "gateway/events/notifier.h"
+#include "gateway/events/webhook_notifier.h"
 #include "gateway/http/server.h"
 #include "gateway/minio.h"
 #include "gateway/protocol/proxy.h"

@@ -34,7 +34,7 @@
 #include "storaged/journal.h"
 #include "storaged/memory_budget.h"
 #include "storaged/node.h"
-#include "storaged/notify.h"
+#include "storaged/notify_systemd.h"
 #include "storaged/offline.h"
 #include "storaged/raft/raft_library.h"
 #include "storaged/server_step.h"

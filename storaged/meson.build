@@ -14,7 +14,7 @@ storaged_sources = files(
   'node_dirs.c',
   'node_metrics.c',
   'node_report.c',
-  'notify.c',
+  'notify_systemd.c',
   'offline.c',
   'reuse_guard.c',
   'server_step.c',

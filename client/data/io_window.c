@@ -25,6 +25,10 @@
  * others have finished theirs and it has had one transfer alone. */
 #define LATENCY_VALID_NS INT64_C(10000000000)
 
+/* A drain lasts for the running transfers and this many more: one that the
+ * remaining thread may begin beside them, and one that it can begin alone. */
+#define DRAIN_EXTRA_TRANSFERS 2
+
 struct io_window {
     struct thread_pool *pool HINT; /* owned */
     unsigned n_max HINT;
@@ -145,7 +149,7 @@ void io_window_end(struct io_window *window,
         window->n_draining--;
     } else if (is_full && now_ns - window->drained_ns > LATENCY_VALID_NS) {
         window->drained_ns = now_ns;
-        window->n_draining = window->n_running + 2;
+        window->n_draining = window->n_running + DRAIN_EXTRA_TRANSFERS;
     }
     resize_locked(window);
 }

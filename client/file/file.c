@@ -237,7 +237,7 @@ bool file_defer_attr(struct file *file,
     }
     LOCK_GUARD(&file->lock);
     bool is_held = file->age_state == AGE_NEW && !file->is_gone &&
-                   (!file->is_closed ||
+                   (!file->has_close_promise ||
                     (is_alone && file_order_hold_locked(&file->order)));
 
     if (is_held) {
@@ -245,7 +245,7 @@ bool file_defer_attr(struct file *file,
         file->order.unsure_number = ++file->store->n_writes;
         file_set_dirty_locked(file);
     }
-    if (is_held && file->is_closed) {
+    if (is_held && file->has_close_promise) {
         file_leave_dirty_locked(file);
     }
     file_record_locked(file);

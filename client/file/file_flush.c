@@ -281,8 +281,9 @@ int file_store_commit_closed(struct file_store *store, uint64_t ino)
         return 0;
     }
     (void)pthread_mutex_lock(&file->lock);
-    assert(!file->is_left || store->n_left > 0);
-    is_due = file->is_left || (file->is_closed && file_is_dirty(file));
+    assert(!file->is_left_dirty || store->n_left_dirty > 0);
+    is_due =
+        file->is_left_dirty || (file->has_close_promise && file_is_dirty(file));
     (void)pthread_mutex_unlock(&file->lock);
     rc = is_due ? file_flush(file) : 0;
     file_put(file);
@@ -307,7 +308,7 @@ static void limit_backlog(struct file_store *store, uint32_t shard)
 {
     if (clock_mono_ms() < store->eager_until_ms &&
         (store->promised >= BACKLOG_SIZE_MAX ||
-         store->n_left >= BACKLOG_FILES_MAX)) {
+         store->n_left_dirty >= BACKLOG_FILES_MAX)) {
         int rc = file_store_commit(store, shard);
 
         (void)rc; /* as in writeback, each file's next caller gets its error */
@@ -341,7 +342,7 @@ static void note_size_locked(const struct file *file)
 {
     struct file_store *store = file->store;
 
-    if (file->active.map.bytes > 0 && !file->is_closed) {
+    if (file->active.map.bytes > 0 && !file->has_close_promise) {
         store->has_large_files =
             file->view.attr.allocated + file->active.map.bytes >=
             store->env.stripe_length;
@@ -363,11 +364,11 @@ int file_close(struct file *file)
     (void)pthread_mutex_lock(&file->lock);
     note_size_locked(file);
     is_promised = file_promise_locked(file);
-    if (is_promised && !file->is_closed) {
+    if (is_promised && !file->has_close_promise) {
         send_rest_locked(file);
     }
     if (is_promised) {
-        file->is_closed = true;
+        file->has_close_promise = true;
         if (file_is_dirty(file)) {
             file->store->closed_since = file->order.since;
         }

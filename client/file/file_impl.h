@@ -55,12 +55,13 @@ struct file {
     _Atomic state_id state REBUILT;  /* enum file_state */
     _Atomic bool has_failed REBUILT; /* its last flush was not FLUSH_OK */
     _Atomic bool is_stuck TRANSIENT; /* see file_is_stuck() */
-    /* It is dirty, and no close or fsync is going to flush it. */
-    bool is_left SAVED_AS(is_closed);
+    /* It is dirty, and no close or fsync is going to flush it. The saved field
+     * keeps its released name. */
+    bool is_left_dirty SAVED_AS(is_closed);
 
     /* The calls of applications. */
     state_id age_state REBUILT;   /* enum file_age_state */
-    bool is_closed HINT;          /* a close has promised its data */
+    bool has_close_promise HINT;  /* a close has promised its data */
     bool is_gone CACHED;          /* the shard does not have the inode */
     bool is_fenced TRANSIENT;     /* see file_is_fenced() */
     unsigned n_changes TRANSIENT; /* see file_begin_change() */

@@ -34,7 +34,7 @@
 static bool is_round_due(const struct file_store *store)
 {
     return store->written_size >= store->config.cache_size / ROUND_PART ||
-           (store->written_size > 0 && store->n_left >= ROUND_FILES);
+           (store->written_size > 0 && store->n_left_dirty >= ROUND_FILES);
 }
 
 void file_memory_note_write(struct file_store *store, size_t length)

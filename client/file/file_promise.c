@@ -425,7 +425,7 @@ void file_left_behind_locked(struct file *file)
             FEATURE_LEVEL_COHERENCE; /* W6 */
 
     if (file->active.is_exclusive || file->flushing.is_exclusive ||
-        (file->is_left && !keeps_lease)) {
+        (file->is_left_dirty && !keeps_lease)) {
         file_set_late_locked(file);
     }
 }

@@ -97,7 +97,7 @@ static void save_members_locked(const struct file *file,
     saved->op_position = file->order.op_position;
     saved->is_interleaved = file->order.is_interleaved;
     saved->has_hold = file->order.hold != HOLD_NONE;
-    saved->is_closed = file->is_left; /* the field keeps its released name */
+    saved->is_closed = file->is_left_dirty;
     saved->has_attr = file_view_has_attr(&file->view);
     saved->size = file->view.attr.size;
     saved->allocated = file->view.attr.allocated;

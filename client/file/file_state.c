@@ -22,7 +22,7 @@ void file_check_locked(const struct file *file)
 {
     assert(file_is_dirty(file) == (file->order.since != OP_POSITION_NONE));
     if (!file_is_dirty(file)) {
-        assert(pending_is_empty(&file->active) && !file->is_left);
+        assert(pending_is_empty(&file->active) && !file->is_left_dirty);
         assert(file->promised == 0 && file->origin == NULL);
         assert(file->order.hold == HOLD_NONE && !file_is_stuck(file));
     }
@@ -78,9 +78,9 @@ void file_set_dirty_locked(struct file *file)
 
 void file_leave_dirty_locked(struct file *file)
 {
-    if (file_is_dirty(file) && !file->is_left) {
-        file->is_left = true;
-        file->store->n_left++;
+    if (file_is_dirty(file) && !file->is_left_dirty) {
+        file->is_left_dirty = true;
+        file->store->n_left_dirty++;
     }
 }
 
@@ -97,9 +97,9 @@ static void set_clean_locked(struct file *file)
     if (!file_is_dirty(file)) {
         return;
     }
-    if (file->is_left) {
-        file->is_left = false;
-        store->n_left--;
+    if (file->is_left_dirty) {
+        file->is_left_dirty = false;
+        store->n_left_dirty--;
     }
     assert(pending_is_empty(&file->active));
     pending_clear(&file->active);

@@ -466,7 +466,8 @@ int file_store_commit_before(struct file_store *store, uint64_t op_position)
 
 bool file_store_has_closed(struct file_store *store)
 {
-    return store->promised > 0 || (store->n_left > 0 && !store->is_failing);
+    return store->promised > 0 ||
+           (store->n_left_dirty > 0 && !store->is_failing);
 }
 
 bool file_store_is_stalled(struct file_store *store, int64_t since_ms)

@@ -45,7 +45,7 @@ struct file_store {
     _Atomic int refusal_rc TRANSIENT;       /* see file_store_refusal() */
     _Atomic size_t n_refused TRANSIENT;     /* files with is_refused set */
     _Atomic uint64_t promised REBUILT;      /* the sum over the files */
-    _Atomic size_t n_left REBUILT;          /* files with is_left set */
+    _Atomic size_t n_left_dirty REBUILT;    /* files with is_left_dirty set */
     _Atomic uint64_t short_bytes TRANSIENT; /* buffers held by short objects */
     _Atomic uint64_t n_cursors TRANSIENT;   /* layout cursors that may cache */
     _Atomic uint64_t n_extents_fetched HINT;

@@ -62,7 +62,7 @@ static const struct row rows[] = {
         "is rewritten. A busy file is defragmented this often. 'never' also "
         "stops the compaction of mostly overwritten objects, but not the "
         "conversion to a new policy"),
-    ROW(SETTING_MANUAL_SHARDS, FEATURE_LEVEL_COHERENCE, "manual_shards",
+    ROW(SETTING_MANUAL_SHARDS, FEATURE_LEVEL_BALANCER, "manual_shards",
         manual_shards, setting_bool, 0, 1, "no",
         "whether only gabion shards moves metadata slots. Otherwise the "
         "cluster also moves those of an overloaded shard"),

@@ -9,7 +9,7 @@ int slot_count_add(struct stub_route route,
                    uint32_t shard,
                    uint64_t inodes[METADATA_SLOTS])
 {
-    uint64_t from = map->feature_level >= FEATURE_LEVEL_COHERENCE ? 1 : 0;
+    uint64_t from = map->feature_level >= FEATURE_LEVEL_BALANCER ? 1 : 0;
     int rc;
 
     do {

@@ -90,7 +90,7 @@ static void print_ranges(const struct cluster_map *map,
 /* Why the cluster moves no slots on its own, or NULL. */
 static const char *why_manual(const struct cluster_map *map)
 {
-    if (map->feature_level < FEATURE_LEVEL_COHERENCE) {
+    if (map->feature_level < FEATURE_LEVEL_BALANCER) {
         return "until all nodes are upgraded";
     }
     if (map->manual_shards) {

@@ -1,6 +1,6 @@
 ctl_sources += files(
   'notice.c',
-  'notifier.c',
+  'notice_sender.c',
   'notify.c',
   'notify_command.c',
   'notify_shell.c',

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "ctl/notify/notifier.h"
+#include "ctl/notify/notice_sender.h"
 #include "ctl/notify/notify_shell.h"
 
 #define PAUSE_S_MAX 10u /* between samples */
@@ -60,10 +60,11 @@ void notify_watch(const struct notify_options *options, FILE *file)
 {
     const struct timespec pause = { .tv_sec =
                                         MIN(options->delay_s, PAUSE_S_MAX) };
-    struct notifier notifier = { .command = options->command,
-                                 .state = options->state,
-                                 .file = file,
-                                 .delay_ms = options->delay_s * INT64_C(1000) };
+    struct notice_sender sender = { .command = options->command,
+                                    .state = options->state,
+                                    .file = file,
+                                    .delay_ms =
+                                        options->delay_s * INT64_C(1000) };
     struct watch watch;
     sigset_t signals;
 
@@ -72,12 +73,12 @@ void notify_watch(const struct notify_options *options, FILE *file)
     (void)sigaddset(&signals, SIGTERM);
     (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
     watch_init(&watch, options);
-    notifier_init(&notifier, clock_mono_ms());
+    notice_sender_init(&sender, clock_mono_ms());
     (void)fputs("watching the cluster\n", stderr);
     do {
         struct notice notice = observe(&watch);
 
-        notifier_update(&notifier, &notice, clock_mono_ms());
+        notice_sender_update(&sender, &notice, clock_mono_ms());
         notice_close(&notice);
     } while (sigtimedwait(&signals, NULL, &pause) < 0);
     watch_close(&watch);
@@ -107,10 +108,10 @@ int notify_test(const struct notify_options *options,
 
 void notify_failure(const char *command, const char *state, const char *reason)
 {
-    struct notifier notifier = { .command = command, .state = state };
+    struct notice_sender sender = { .command = command, .state = state };
     struct notice notice = notice_unreachable(reason);
 
-    notifier_init(&notifier, clock_mono_ms());
-    notifier_update(&notifier, &notice, clock_mono_ms());
+    notice_sender_init(&sender, clock_mono_ms());
+    notice_sender_update(&sender, &notice, clock_mono_ms());
     notice_close(&notice);
 }

@@ -119,7 +119,7 @@ int notify_shell_run(const char *command,
     int rc = start(command, notice, &pid);
 
     if (rc != 0) {
-        errmsg_set(msg, "cannot run " NOTIFY_SHELL ": %s", err_text(rc));
+        errmsg_set(msg, "cannot run " NOTIFY_SHELL ": %s", err_exec_text(rc));
         return rc;
     }
     if (!reap(pid, timeout_ms, &status)) {

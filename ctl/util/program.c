@@ -51,7 +51,7 @@ int program_run(const char *const *argv, int error_fd, struct errmsg *msg)
         rc = -errno;
     }
     if (rc != 0) {
-        errmsg_set(msg, "cannot run %s: %s", argv[0], err_text(rc));
+        errmsg_set(msg, "cannot run %s: %s", argv[0], err_exec_text(rc));
         return rc;
     }
     return status == 0 ? 0 : -EIO;

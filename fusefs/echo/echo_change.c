@@ -269,8 +269,9 @@ static bool is_at(const struct fs_known *known,
     return known->parent == parent && strcmp(known->name, name) == 0;
 }
 
-/* Returns 0 if the inode no longer has the name, and -EBUSY if it does. The
- * first check spares the directory's lease. */
+/* Returns 0 if the inode no longer has the name, and -EBUSY if it does. A
+ * removed inode needs no lookup, which could recall another mount's directory
+ * lease. */
 static int check_left(const struct echo_tree *tree,
                       const struct site *site,
                       uint64_t ino)

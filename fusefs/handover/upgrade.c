@@ -132,7 +132,7 @@ static int start_program(struct upgrade *upgrade)
     succession_close_fd(next, SUCCESSION_PEER);
     if (rc != 0) {
         errmsg_set(&upgrade->why, "cannot start %s: %s", next->origin->program,
-                   err_text(rc));
+                   err_exec_text(rc));
         return rc;
     }
     return await_report(upgrade, mount->options->client.timeout_ms);

@@ -12,8 +12,8 @@
 #include "gateway/events/event_rules.h"
 #include "gateway/events/former_rules.h"
 #include "gateway/events/handlers.h"
-#include "gateway/events/notifier.h"
 #include "gateway/events/progress.h"
+#include "gateway/events/webhook_notifier.h"
 #include "gateway/protocol/reply.h"
 
 #define DOCUMENT "NotificationConfiguration"

@@ -6,7 +6,6 @@ gateway_sources += files(
   'event_rules.c',
   'former_rules.c',
   'message.c',
-  'notifier.c',
   'open_changes.c',
   'progress.c',
   'queue.c',
@@ -14,4 +13,5 @@ gateway_sources += files(
   'translate.c',
   'webhook.c',
   'webhook_client.c',
+  'webhook_notifier.c',
 )

@@ -44,7 +44,7 @@ int slot_change_set_target(Gabion__ClusterMap *map,
                            struct errmsg *msg)
 {
     const uint8_t *target = request->slot_shard.data;
-    bool has_level = map->feature_level >= FEATURE_LEVEL_COHERENCE;
+    bool has_level = map->feature_level >= FEATURE_LEVEL_BALANCER;
     int rc = check_request(map, request, msg);
 
     if (rc == 0 && map->slots == NULL) {

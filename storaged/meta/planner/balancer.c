@@ -38,7 +38,7 @@
 
 static bool is_enabled(const struct cluster_map *map)
 {
-    return map->feature_level >= FEATURE_LEVEL_COHERENCE && map->n_shards > 1 &&
+    return map->feature_level >= FEATURE_LEVEL_BALANCER && map->n_shards > 1 &&
            !map->manual_shards && !map->has_manual_slots &&
            cluster_slots_count_pending(map) == 0;
 }
@@ -175,7 +175,7 @@ static void expect_legacy_mounts(struct planner *planner, int64_t sample_ms)
 {
     struct cluster_map *map = shard_job_map(&planner->job);
 
-    if (map->feature_level < FEATURE_LEVEL_COHERENCE &&
+    if (map->feature_level < FEATURE_LEVEL_BALANCER &&
         cluster_shard_has_ids(&map->shards[0])) {
         planner->balancer.legacy_until_ms =
             clock_mono_ms() + LEGACY_SAMPLES * sample_ms;

@@ -99,7 +99,7 @@ int legacy_mounts_check_automatic(struct planner *planner,
                                   struct errmsg *msg)
 {
     struct old_mounts old;
-    int rc = find_older(planner, map, FEATURE_LEVEL_COHERENCE, &old, msg);
+    int rc = find_older(planner, map, FEATURE_LEVEL_BALANCER, &old, msg);
 
     if (rc == -EBUSY) {
         errmsg_set(msg, "upgrade %zu of the mounts and gateways: %s", old.n,

@@ -180,8 +180,10 @@ static uint64_t payload_of(const Gabion__SubmitRequest *request)
     return bytes;
 }
 
-/* An undo leaves too little of the reserve for the backlog. On a disk that has
- * filled up, a replica could not even apply the deletion of a snapshot. */
+/* Admitted ops take their space only at later checkpoints, and the reserve
+ * normally has room for this backlog. An undo may use most of the reserve, so
+ * it is admitted only if the backlog fits too. Otherwise the disk could fill
+ * up, and a replica could not even apply the deletion of a snapshot. */
 static int take_for_undo(struct meta_admission *admission,
                          uint64_t bytes,
                          uint64_t payload)
@@ -244,8 +246,11 @@ int meta_admission_take(struct meta_admission *admission,
     int rc;
 
     for (size_t i = 0; i < request->n_op; i++) {
-        *(request->op[i]->is_granted ? &granted : &bytes) +=
-            room_for(request->op[i]);
+        if (request->op[i]->is_granted) {
+            granted += room_for(request->op[i]);
+        } else {
+            bytes += room_for(request->op[i]);
+        }
         if (kept_rows_of(request->op[i]) == KEEPS_ALWAYS) {
             removed += HISTORY_BYTES;
         }

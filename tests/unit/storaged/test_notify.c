@@ -8,7 +8,7 @@
 
 #include <check.h>
 
-#include "storaged/notify.h"
+#include "storaged/notify_systemd.h"
 #include "tests/run_suite.h"
 
 static int manager; /* the socket that systemd would listen at */

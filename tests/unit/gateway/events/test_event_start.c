@@ -10,10 +10,10 @@
 #include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
 #include "gateway/events/handlers.h"
-#include "gateway/events/notifier.h"
 #include "gateway/events/progress.h"
 #include "gateway/events/subscribers.h"
 #include "gateway/events/webhook_client.h"
+#include "gateway/events/webhook_notifier.h"
 #include "gateway/protocol/reply.h"
 
 #define WRAP(name) __typeof__(name) __real_##name, __wrap_##name

@@ -259,7 +259,7 @@ START_TEST(older_mounts_are_expected_back_after_an_upgrade)
     planner->job.host = &host;
     (void)balancer_job.follow(planner);
     ck_assert_int_eq(planner->balancer.legacy_until_ms, 0);
-    map->feature_level = FEATURE_LEVEL_COHERENCE - 1;
+    map->feature_level = FEATURE_LEVEL_BALANCER - 1;
     (void)(_i == 0 ? balancer_job.lead : balancer_job.follow)(planner);
     ck_assert_int_gt(planner->balancer.legacy_until_ms, 0);
     free(planner);

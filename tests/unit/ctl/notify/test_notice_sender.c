@@ -9,7 +9,7 @@
 #include <check.h>
 
 #include "common/fd_io.h"
-#include "ctl/notify/notifier.h"
+#include "ctl/notify/notice_sender.h"
 #include "ctl/notify/notify.h"
 #include "ctl/notify/notify_shell.h"
 #include "tests/run_suite.h"
@@ -29,20 +29,20 @@ static const struct notice at_risk = { .condition = UINT32_MAX,
                                        .health = "at risk" };
 
 static char dir[64];
-static struct notifier notifier;
+static struct notice_sender sender;
 static int64_t now_ms;
 
 static void restart(void)
 {
-    notifier = (struct notifier){ .command = COMMAND,
-                                  .state = "state",
-                                  .delay_ms = DELAY_MS };
-    notifier_init(&notifier, now_ms);
+    sender = (struct notice_sender){ .command = COMMAND,
+                                     .state = "state",
+                                     .delay_ms = DELAY_MS };
+    notice_sender_init(&sender, now_ms);
 }
 
 static void set_up(void)
 {
-    (void)snprintf(dir, sizeof dir, "/tmp/gabion-test-notifier-XXXXXX");
+    (void)snprintf(dir, sizeof dir, "/tmp/gabion-test-sender-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(dir));
     ck_assert_int_eq(chdir(dir), 0);
     now_ms = 0;
@@ -59,9 +59,9 @@ static void tear_down(void)
 /* The cluster is in this condition from now on, for `duration_ms`. */
 static void stay(const struct notice *notice, int64_t duration_ms)
 {
-    notifier_update(&notifier, notice, now_ms);
+    notice_sender_update(&sender, notice, now_ms);
     now_ms += duration_ms;
-    notifier_update(&notifier, notice, now_ms);
+    notice_sender_update(&sender, notice, now_ms);
 }
 
 /* The text lasts until the next call. It is "" if the file is missing. */
@@ -97,7 +97,7 @@ START_TEST(restarts_of_a_node_send_nothing)
         stay(&healthy, 0);
     }
     ck_assert_str_eq(read_text("sent"), "");
-    stay(&unknown, NOTIFIER_PROVISIONAL_MS);
+    stay(&unknown, NOTICE_SENDER_PROVISIONAL_MS);
     ck_assert_str_eq(read_text("sent"), "unknown,");
 }
 END_TEST
@@ -112,9 +112,9 @@ END_TEST
 
 START_TEST(only_a_fault_is_repeated_daily)
 {
-    stay(&healthy, NOTIFIER_REMINDER_MS);
+    stay(&healthy, NOTICE_SENDER_REMINDER_MS);
     stay(&degraded, DELAY_MS);
-    stay(&degraded, NOTIFIER_REMINDER_MS - 1);
+    stay(&degraded, NOTICE_SENDER_REMINDER_MS - 1);
     ck_assert_str_eq(read_text("sent"), "degraded,");
     stay(&degraded, 1);
     ck_assert_str_eq(read_text("sent"), "degraded,degraded,");
@@ -123,11 +123,11 @@ END_TEST
 
 START_TEST(a_failed_command_is_retried_after_a_pause)
 {
-    notifier.command = "exit 1";
+    sender.command = "exit 1";
     stay(&degraded, DELAY_MS);
     ck_assert_str_eq(read_text("state"), "");
-    notifier.command = COMMAND;
-    stay(&degraded, NOTIFIER_RETRY_MS_MIN - 1);
+    sender.command = COMMAND;
+    stay(&degraded, NOTICE_SENDER_RETRY_MS_MIN - 1);
     ck_assert_str_eq(read_text("sent"), "");
     stay(&degraded, 1);
     ck_assert_str_eq(read_text("sent"), "degraded,");
@@ -185,8 +185,8 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("notifier");
-    TCase *tc = tcase_create("notifier");
+    Suite *suite = suite_create("notice_sender");
+    TCase *tc = tcase_create("notice_sender");
 
     tcase_set_timeout(tc, 120);
     tcase_add_checked_fixture(tc, set_up, tear_down);

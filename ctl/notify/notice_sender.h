@@ -10,33 +10,34 @@
 
 #include "ctl/notify/notice.h"
 
-#define NOTIFIER_PROVISIONAL_MS                   \
-    INT64_C(3600000) /* the least delay for these \
-                      */
-#define NOTIFIER_REMINDER_MS  INT64_C(86400000)
-#define NOTIFIER_RETRY_MS_MIN INT64_C(10000)
-#define NOTIFIER_RETRY_MS_MAX INT64_C(600000)
+/* The least delay of a provisional notice. */
+#define NOTICE_SENDER_PROVISIONAL_MS INT64_C(3600000)
 
-/* The caller zeroes it, sets the first four members and calls notifier_init().
- * The pointers are borrowed and may be NULL. Times are of clock_mono_ms(). */
-struct notifier {
+#define NOTICE_SENDER_REMINDER_MS  INT64_C(86400000)
+#define NOTICE_SENDER_RETRY_MS_MIN INT64_C(10000)
+#define NOTICE_SENDER_RETRY_MS_MAX INT64_C(600000)
+
+/* The caller zeroes it, sets the first four members and calls
+ * notice_sender_init(). The pointers are borrowed and may be NULL. Times are of
+ * clock_mono_ms(). */
+struct notice_sender {
     const char *command;
     const char *state; /* the file that keeps `delivered` across restarts */
     FILE *file;        /* gets the subject of each delivered notice */
     int64_t delay_ms;
 
     uint32_t delivered;   /* the condition that the owner knows */
-    int64_t delivered_ms; /* or the start of the notifier */
+    int64_t delivered_ms; /* or the start of the sender */
     int64_t changed_ms;   /* since when it differs; INT64_MAX: it does not */
     int64_t retry_ms;     /* no attempt before this time */
     int64_t pause_ms;     /* after the last failure; 0: none */
 };
 
 /* Read the state file. One that is unusable is reported and left alone. */
-void notifier_init(struct notifier *notifier, int64_t now_ms);
+void notice_sender_init(struct notice_sender *sender, int64_t now_ms);
 
 /* Take the current condition, and deliver the notice if it is due. A failure is
  * logged, and a later call tries again. */
-void notifier_update(struct notifier *notifier,
-                     const struct notice *notice,
-                     int64_t now_ms);
+void notice_sender_update(struct notice_sender *sender,
+                          const struct notice *notice,
+                          int64_t now_ms);

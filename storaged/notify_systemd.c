@@ -1,4 +1,4 @@
-#include "storaged/notify.h"
+#include "storaged/notify_systemd.h"
 
 #include <systemd/sd-daemon.h>
 

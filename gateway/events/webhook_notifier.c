@@ -1,4 +1,4 @@
-#include "gateway/events/notifier.h"
+#include "gateway/events/webhook_notifier.h"
 
 #include <assert.h>
 #include <stdlib.h>
