@@ -13,6 +13,7 @@ storaged_sources = files(
   'node.c',
   'node_dirs.c',
   'node_metrics.c',
+  'node_parts.c',
   'node_report.c',
   'notify_systemd.c',
   'offline.c',

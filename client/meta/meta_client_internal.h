@@ -21,3 +21,9 @@ struct meta_client {
     _Atomic uint32_t stamp CACHED; /* of all ops (op_stamp.h); 0: none */
     _Atomic bool is_mirrored[MAP_CLIENTS_MAX + 1] CACHED; /* by realm */
 };
+
+/* Whether the reply is valid, or of a method that its caller validates. Drops
+ * the attributes in it that are not authoritative. In meta_reply.c. */
+bool meta_reply_accept(const struct meta_client *client,
+                       const void *request,
+                       void *reply);

@@ -209,8 +209,49 @@ struct session {
     uint32_t deferred_counts[SESSION_DEFERRED_SLOTS] REBUILT;
 };
 
-/* session.c -----------------------------------------------------------------
- */
+/* session_attach.c --------------------------------------------------------- */
+
+/* Open the first session, and start its heartbeats.
+ * Errors: those of session_open(), described in `msg` */
+MUST_CHECK int session_open_new(struct session *session, struct errmsg *msg);
+
+/* Make the state of the first `n` shards ready for use. */
+void session_add_shards(struct session *session, size_t n);
+
+/* `*ret_number` is the session's current number in either case. */
+bool session_is_attached(struct session *session,
+                         uint32_t index,
+                         uint64_t *ret_number);
+
+/* Attach the session to the shard. `deadline_ms`: as in meta_client_submit().
+ * Errors: those of meta_client_submit() */
+MUST_CHECK int session_attach(struct session *session,
+                              uint32_t index,
+                              int64_t deadline_ms);
+
+/* A shard has expired the session `lost`. Open a new one, unless another thread
+ * already has. Errors: those of meta_client_submit() */
+MUST_CHECK int session_renew(struct session *session, uint64_t lost);
+
+/* The time until which the shard is certain to keep the session, given a
+ * successful heartbeat sent at `sent_ms`. Includes a margin in case a deposed
+ * leader replied and the new leader never received the heartbeat. */
+int64_t session_valid_until(const struct session_shard *shard, int64_t sent_ms);
+
+/* Call session_config.alive with the time before which no shard expires the
+ * session. */
+void session_notify_alive(struct session *session);
+
+/* Handle -ESTALE from a shard for an op of the session `number`, which another
+ * thread may have replaced already. Confirm that the session is lost, then
+ * replace it. `deadline_ms` is as in struct meta_submission.
+ * Errors: -EEXIST the session is still alive; those of the RPCs. */
+MUST_CHECK int session_replace_if_lost(struct session *session,
+                                       uint32_t index,
+                                       uint64_t number,
+                                       int64_t deadline_ms);
+
+/* session_submit.c --------------------------------------------------------- */
 
 /* Send an op outside the sequence window: the caller has numbered it. The
  * caller clears `ret_result`. Errors: those of meta_client_submit(), but not
@@ -227,27 +268,12 @@ void session_end_op_locked(struct session_shard *shard,
                            const Gabion__Op *op,
                            bool has_result);
 
-/* Attach the session to the shard. `deadline_ms`: as in meta_client_submit().
- * Errors: those of meta_client_submit() */
-MUST_CHECK int session_attach(struct session *session,
-                              uint32_t index,
-                              int64_t deadline_ms);
-
-/* A shard has expired the session `lost`. Open a new one, unless another thread
- * already has. Errors: those of meta_client_submit() */
-MUST_CHECK int session_renew(struct session *session, uint64_t lost);
-
 /* Add the list of abandoned ops to the first op of a message.
  * session_clear_abandoned() removes it after the reply. */
 void session_add_abandoned_locked(const struct session_shard *shard,
                                   Gabion__Op *op,
                                   struct given_up *space);
 void session_clear_abandoned(Gabion__Op *op);
-
-/* The time until which the shard is certain to keep the session, given a
- * successful heartbeat sent at `sent_ms`. Includes a margin in case a deposed
- * leader replied and the new leader never received the heartbeat. */
-int64_t session_valid_until(const struct session_shard *shard, int64_t sent_ms);
 
 /* As session_submit(), to the shard `index`. `deadline_ms`: as in
  * meta_client_submit(). */
@@ -265,19 +291,6 @@ MUST_CHECK int session_submit_ops(struct session *session,
 /* Call session_config.abandoned if `rc`, a result of meta_client_submit(),
  * means that the shard did not reply. */
 void session_notify_abandoned(struct session *session, uint32_t index, int rc);
-
-/* Call session_config.alive with the time before which no shard expires the
- * session. */
-void session_notify_alive(struct session *session);
-
-/* Handle -ESTALE from a shard for an op of the session `number`, which another
- * thread may have replaced already. Confirm that the session is lost, then
- * replace it. `deadline_ms` is as in struct meta_submission.
- * Errors: -EEXIST the session is still alive; those of the RPCs. */
-MUST_CHECK int session_replace_if_lost(struct session *session,
-                                       uint32_t index,
-                                       uint64_t number,
-                                       int64_t deadline_ms);
 
 /* Close the session at the shards that it is attached to, within a few seconds.
  * Returns the first error. */

@@ -12,6 +12,7 @@ common_sources += files(
   'rpc_metrics.c',
   'rpc_peer.c',
   'rpc_probe.c',
+  'rpc_queue.c',
   'rpc_request.c',
   'rpc_server.c',
   'rpc_server_stream.c',

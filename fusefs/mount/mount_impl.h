@@ -10,6 +10,7 @@
 #include "fusefs/mount/mount.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/sleep/sleep_watch.h"
+#include "fusefs/system/fuseblk.h"
 #include "fusefs/system/mountpoint.h"
 
 /* See mount_monitor.c. Only its worker uses the members after `client`. */
@@ -69,11 +70,35 @@ static inline bool mount_follows_crash(const struct mount *mount)
            mount->succession->fds[SUCCESSION_PEER] < 0;
 }
 
-/* ------------------------------------------------------------------ mount.c */
+/* ----------------------------------------------------------- mount_attach.c */
+
+/* Log libfuse's messages, and keep its last error for mount_attach(). */
+void mount_capture_fuse_log(void);
+
+bool mount_is_read_only(const struct mount *mount);
+bool mount_has_inotify(const struct mount *mount);
+
+/* The number of the device, with the option `stable_device`. */
+unsigned mount_stable_number(const struct mount *mount);
+
+/* Set `ops.session`. `blk` is NULL for a plain mount.
+ * Errors: -ENOMEM; -EINVAL libfuse refuses the options */
+MUST_CHECK int mount_new_session(struct mount *mount,
+                                 const struct fuseblk *blk);
+
+/* Mount the filesystem, once connected. Errors: described in `msg` */
+MUST_CHECK int mount_attach(struct mount *mount, struct errmsg *msg);
+
+/* Release the session, and remove the mount if it is still there. This may
+ * follow an error of any earlier step. */
+void mount_detach(struct mount *mount);
+
+void mount_start_guard(struct mount *mount);
+
+/* ---------------------------------------------------------- mount_channel.c */
 
 /* Prepare to serve the device. Errors: -ENOMEM, -EAGAIN, -EINVAL */
 MUST_CHECK int mount_open_channel(struct mount *mount);
-void mount_start_guard(struct mount *mount);
 
 /* ---------------------------------------------------------- mount_signals.c */
 

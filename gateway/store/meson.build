@@ -6,6 +6,7 @@ gateway_sources += files(
   'content.c',
   'delete.c',
   'history.c',
+  'history_edit.c',
   'history_name.c',
   'intent.c',
   'key.c',

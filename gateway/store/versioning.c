@@ -1,15 +1,14 @@
+/* The steps of each change of a versioned key, in the order that versioning.h
+ * describes. history_edit.c carries them out. */
 #include "gateway/store/versioning.h"
 
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
 
-#include "client/annotation/record.h"
 #include "gateway/store/history.h"
-#include "gateway/store/history_name.h"
+#include "gateway/store/history_edit.h"
 #include "gateway/store/intent.h"
-#include "gateway/store/key.h"
-#include "gateway/store/protection.h"
 #include "gateway/store/retention.h"
 
 #define MARKER_MODE 0600
@@ -25,251 +24,6 @@ static struct history_cursor *open_history(struct change *change)
                             change->key);
 }
 
-/* ----------------------------------------------------------------- entries */
-
-/* The place of an entry in the index. */
-struct place {
-    struct tree index;
-    char path[HISTORY_NAME_SIZE];
-    struct fs_name name; /* borrows from `path` */
-};
-
-static int find_place(const struct change *change,
-                      uint64_t position,
-                      struct place *ret_place)
-{
-    int rc = bucket_find_reserved(change->store, change->bucket->info.ino,
-                                  HISTORY_DIRECTORY, &ret_place->index.root);
-
-    ret_place->index.client = change->store->client;
-    history_name_path(change->key, position, ret_place->path);
-    return rc != 0 ? rc
-                   : tree_find_parent(ret_place->index, ret_place->path,
-                                      &ret_place->name);
-}
-
-static int make_place(const struct change *change,
-                      uint64_t position,
-                      struct place *ret_place)
-{
-    const struct fs_info *bucket = &change->bucket->info;
-    int rc = bucket_make_reserved(change->store, change->bucket,
-                                  HISTORY_DIRECTORY, &ret_place->index.root);
-
-    ret_place->index.client = change->store->client;
-    history_name_path(change->key, position, ret_place->path);
-    return rc != 0 ? rc
-                   : tree_make_parent(ret_place->index, ret_place->path,
-                                      bucket->uid, bucket->gid, NULL,
-                                      &ret_place->name);
-}
-
-static int pin_place(struct change *change, const struct place *place)
-{
-    const char *path =
-        arena_printf(&change->arena, "%s/%s/%s", STORE_RESERVED_NAME,
-                     HISTORY_DIRECTORY, place->path);
-
-    return retention_pin(change, path, place->name.parent);
-}
-
-static int remove_entry(const struct change *change, uint64_t position)
-{
-    struct place place;
-    int rc = find_place(change, position, &place);
-
-    if (rc == 0) {
-        rc = fs_whole_remove(change->store->client, place.name,
-                             (struct fs_condition){ .kind = FS_IF_ANY }, NULL);
-    }
-    if (rc == 0) {
-        tree_prune(place.index, place.path);
-    }
-    return rc == -ENOENT ? 0 : rc;
-}
-
-/* Create a file that has the bytes and the policy of `source`, unless that is
- * NULL. */
-static int publish(struct client *client,
-                   const struct fs_info *source,
-                   struct fs_name name,
-                   struct fs_condition condition,
-                   const struct fs_properties *properties)
-{
-    struct fs_draft *draft = NULL;
-    int rc = fs_draft_new(client, name.parent, &draft);
-
-    if (rc == 0 && source != NULL && source->policy != 0) {
-        rc = fs_draft_set_policy(draft, source->policy);
-    }
-    if (rc == 0 && source != NULL) {
-        const struct fs_range all = { source->ino, source->content_version, 0,
-                                      source->size };
-
-        rc = fs_draft_append(draft, &all, 1);
-    }
-    if (rc == 0) {
-        rc = fs_draft_publish(draft, name, condition, properties, NULL);
-    }
-    fs_draft_free(draft);
-    return rc;
-}
-
-/* Get the present annotation of the object's file, with a record that is intact
- * and has the object's version. Errors: -ESTALE the bytes have changed */
-static int renew_annotation(struct change *change,
-                            const struct object *object,
-                            struct fs_info *ret_info,
-                            Gabion__S3__Annotation **ret_annotation)
-{
-    const struct record_bytes file = { object->info.ino,
-                                       object->info.content_version };
-    Gabion__S3__Object *record;
-    int rc = fs_whole_stat(change->store->client, file.ino, ret_info);
-
-    annotation_adopt(&change->arena, ret_info);
-    if (rc == 0) {
-        rc = ret_info->content_version == file.content_version
-                 ? annotation_decode(&change->arena, ret_info->annotation,
-                                     ret_annotation)
-                 : -ESTALE;
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    if ((*ret_annotation)->object == NULL) {
-        (*ret_annotation)->object = annotation_new_object(&change->arena);
-    }
-    record = (*ret_annotation)->object;
-    record_renew(record, file);
-    record->version = object->version;
-    record->key_hash = key_hash(change->key);
-    record->is_delete_marker = false;
-    return 0;
-}
-
-/* Store the object's version in its record, so that it has the same one in the
- * history and at the key's path. Costs nothing for an unchanged upload. */
-static int record_version(struct change *change, const struct object *object)
-{
-    const struct object_claim *claim = &object->claim;
-    Gabion__S3__Annotation *annotation;
-    struct fs_info info;
-    int rc;
-
-    if (claim->is_intact && claim->version == object->version &&
-        (object->version != 0 || claim->key_hash != 0)) {
-        return 0;
-    }
-    rc = renew_annotation(change, object, &info, &annotation);
-    return rc != 0 ? rc
-                   : annotation_replace(change->store->client, &info,
-                                        annotation, info.mode);
-}
-
-static int copy_file(struct change *change,
-                     const struct object *object,
-                     struct fs_name name,
-                     struct fs_condition condition)
-{
-    struct client *client = change->store->client;
-    struct fs_properties properties = { 0 };
-    Gabion__S3__Annotation *annotation;
-    struct fs_info file;
-    int rc = renew_annotation(change, object, &file, &annotation);
-
-    if (rc == 0) {
-        rc = protection_get_acl(&change->arena, client, &file, FS_ACL_ACCESS,
-                                &properties.acl);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    annotation->object->content_version = FS_CONTENT_PUBLISHED;
-    properties.mode = file.mode & ACCESSPERMS;
-    properties.uid = file.uid;
-    properties.gid = file.gid;
-    properties.retention = file.retention;
-    /* Of a file and its copy, only the one in the history has an anchor. */
-    properties.retention.anchor = file.retention.anchor == 0 ? name.parent : 0;
-    properties.annotation = annotation_encode(&change->arena, annotation);
-    return publish(client, &file, name, condition, &properties);
-}
-
-/* Give the current version's tags and grants to its copy in the history, which
- * is locked and so cannot be replaced. */
-static int update_copy(struct change *change, uint64_t ino)
-{
-    struct client *client = change->store->client;
-    Gabion__S3__Annotation *annotation;
-    struct fs_info file, copy;
-    int rc;
-
-    if (!change->current->info.is_retained) {
-        return 0; /* a mount may have made it, with any record */
-    }
-    rc = renew_annotation(change, change->current, &file, &annotation);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = fs_whole_stat(client, ino, &copy);
-    annotation_adopt(&change->arena, &copy);
-    annotation->object->content_version = copy.content_version;
-    return rc != 0 ? rc
-                   : annotation_replace(client, &copy, annotation, file.mode);
-}
-
-/* Encrypt a version that is older than the encryption of its key's directory.
- * The policy of a locked version cannot change. */
-static int follow_directory(const struct change *change,
-                            const struct fs_info *file)
-{
-    struct fs_info directory;
-    int rc = tree_stat_nearest(change_tree(change), change->key, &directory);
-
-    if (rc == 0 && protection_is_encrypted(&directory)) {
-        rc = protection_encrypt(change->store->client, file);
-    }
-    return rc == -EPERM ? 0 : rc;
-}
-
-/* Give a file another name. A directory to which a client is confined is a
- * realm that no hard link may enter or leave, so there the file is copied. */
-static int link_file(struct change *change,
-                     const struct object *object,
-                     struct fs_name name,
-                     struct fs_condition condition,
-                     bool is_at_key)
-{
-    int rc = record_version(change, object);
-
-    if (rc == 0) {
-        rc = follow_directory(change, &object->info);
-    }
-    if (rc == 0) {
-        rc = (is_at_key ? fs_whole_relink : fs_whole_link)(
-            change->store->client, &object->info, name, condition);
-    }
-    return rc == -EXDEV ? copy_file(change, object, name, condition) : rc;
-}
-
-/* Make a version of the history the current file. Its entry stays, so that a
- * listing in progress cannot miss it. */
-static int restore(struct change *change, const struct history_entry *entry)
-{
-    const struct fs_info *file = &entry->object.info;
-    struct fs_name name;
-    int rc = change_make_name(change, file->uid, file->gid, &name);
-
-    if (rc == 0 && file->is_retained) {
-        rc = retention_pin(change, change->key, name.parent);
-    }
-
-    return rc != 0 ? rc
-                   : link_file(change, &entry->object, name,
-                               change_unchanged(change), true);
-}
-
 /* ---------------------------------------------------------------- clean-up */
 
 /* Turn a null version into one with a derived id. */
@@ -279,7 +33,7 @@ static int assign_version(struct change *change,
     struct object object = entry->object;
 
     object.version = object.claim.derived;
-    return record_version(change, &object);
+    return history_edit_record_version(change, &object);
 }
 
 static bool is_current(const struct change *change,
@@ -316,7 +70,7 @@ static int drop_old_nulls(struct change *change)
         if (entry->object.version == 0 && !is_current(change, entry) &&
             history_is_hidden(entry, change->current)) {
             rc = entry->object.is_delete_marker || replaces_null(change)
-                     ? remove_entry(change, entry->position)
+                     ? history_edit_remove(change, entry->position)
                      : assign_version(change, entry);
         }
         if (rc == 0) {
@@ -337,7 +91,7 @@ static int clean_up(struct change *change,
 
     if (rc == 0 && newest != NULL && latest != NULL &&
         newest->covered_id == latest->file_id) {
-        rc = remove_entry(change, newest->position);
+        rc = history_edit_remove(change, newest->position);
         if (rc == 0) {
             rc = history_next(open_history(change), &newest);
         }
@@ -346,7 +100,7 @@ static int clean_up(struct change *change,
         newest->object.info.ino == latest->info.ino &&
         newest->object.version != latest->version) {
         /* Release 0.2 has linked a mount's file without a record. */
-        rc = record_version(change, latest);
+        rc = history_edit_record_version(change, latest);
         return rc != 0 ? rc : FS_CONDITION_FAILED;
     }
     *ret_newest = newest;
@@ -386,7 +140,7 @@ static int remove_former_entry(struct change *change)
                           change->current->version, NULL, &entry);
 
     if (rc == 0 && is_current(change, entry)) {
-        return remove_entry(change, entry->position);
+        return history_edit_remove(change, entry->position);
     }
     return rc == -ENOENT ? 0 : rc;
 }
@@ -401,7 +155,7 @@ static int archive(struct change *change,
     uint64_t highest = newest != NULL ? newest->position : 0;
     uint64_t position =
         current != NULL ? position_of_current(change, newest) : highest;
-    struct place place;
+    struct history_place place;
     int rc;
 
     *ret_next = object_new_version(position);
@@ -411,7 +165,7 @@ static int archive(struct change *change,
     }
     if (newest != NULL && is_current(change, newest) &&
         newest->object.info.is_retained) {
-        return update_copy(change, newest->object.info.ino);
+        return history_edit_update_copy(change, newest->object.info.ino);
     }
     if (newest != NULL && position > highest && position != current->version) {
         rc = remove_former_entry(change);
@@ -420,14 +174,16 @@ static int archive(struct change *change,
         }
     }
     /* This replaces an earlier copy, which may be out of date. */
-    rc = make_place(change, position, &place);
+    rc = history_edit_make_place(change, position, &place);
     if (rc == 0 && current->info.is_retained) {
-        rc = pin_place(change, &place); /* it may have been created again */
+        rc = history_edit_pin_place(
+            change, &place); /* it may have been created again */
     }
     return rc != 0
                ? rc
-               : link_file(change, current, place.name,
-                           (struct fs_condition){ .kind = FS_IF_ANY }, false);
+               : history_edit_link(change, current, place.name,
+                                   (struct fs_condition){ .kind = FS_IF_ANY },
+                                   false);
 }
 
 int versioning_begin_put(struct change *change,
@@ -460,8 +216,8 @@ static int create_marker(struct change *change,
         .uid = change->bucket->info.uid,
         .gid = change->bucket->info.gid,
     };
-    struct place place;
-    int rc = make_place(change, position, &place);
+    struct history_place place;
+    int rc = history_edit_make_place(change, position, &place);
 
     if (rc != 0) {
         return rc;
@@ -477,8 +233,9 @@ static int create_marker(struct change *change,
             change->current != NULL ? change->current->info.ino : 0;
     }
     properties.annotation = annotation_encode(&change->arena, annotation);
-    return publish(change->store->client, NULL, place.name,
-                   (struct fs_condition){ .kind = FS_IF_ABSENT }, &properties);
+    return history_edit_publish(change->store->client, NULL, place.name,
+                                (struct fs_condition){ .kind = FS_IF_ABSENT },
+                                &properties);
 }
 
 /* Hide the key behind a new delete marker. */
@@ -501,7 +258,7 @@ static int cover(struct change *change,
     if (store_is_conflict(rc) || rc == -EPERM) {
         /* A mount has replaced the file, which no longer hides the marker, or
          * has protected it. */
-        (void)remove_entry(change, position);
+        (void)!history_edit_remove(change, position);
     }
     return rc;
 }
@@ -544,7 +301,7 @@ static int remove_version(const struct change *change,
 {
     int rc = retention_release(change, &entry->object.info);
 
-    return rc != 0 ? rc : remove_entry(change, entry->position);
+    return rc != 0 ? rc : history_edit_remove(change, entry->position);
 }
 
 /* Precedes the visible step of a removal. `next` becomes the latest version,
@@ -583,7 +340,7 @@ static int remove_current(struct change *change,
         return rc;
     }
     return next != NULL && !next->object.is_delete_marker
-               ? restore(change, next)
+               ? history_edit_restore(change, next)
                : change_remove_current(change);
 }
 
@@ -600,9 +357,9 @@ static int uncover(struct change *change,
         rc = begin_removal(change, &marker->object, next);
     }
     if (rc == 0 && next != NULL && !next->object.is_delete_marker) {
-        rc = restore(change, next);
+        rc = history_edit_restore(change, next);
     }
-    return rc != 0 ? rc : remove_entry(change, marker->position);
+    return rc != 0 ? rc : history_edit_remove(change, marker->position);
 }
 
 int versioning_remove(struct change *change,
@@ -648,14 +405,14 @@ int versioning_remove(struct change *change,
 /* Pin the directory of the key's entries, which is the same for all of them. */
 static int pin_history(struct change *change, uint64_t *ret_directory)
 {
-    struct place place;
-    int rc = make_place(change, 1, &place);
+    struct history_place place;
+    int rc = history_edit_make_place(change, 1, &place);
 
     if (rc != 0) {
         return rc;
     }
     *ret_directory = place.name.parent;
-    return pin_place(change, &place);
+    return history_edit_pin_place(change, &place);
 }
 
 int versioning_pin(struct change *change,
@@ -704,7 +461,7 @@ static int replace_unlocked_copy(struct change *change)
         entry->object.info.ino == change->current->info.ino) {
         return rc == -ENOENT ? 0 : rc;
     }
-    rc = restore(change, entry);
+    rc = history_edit_restore(change, entry);
     return rc != 0 ? rc : FS_CONDITION_FAILED;
 }
 

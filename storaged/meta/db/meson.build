@@ -20,6 +20,7 @@ storaged_sources += files(
   'meta_retention.c',
   'meta_rewrite.c',
   'meta_schema.c',
+  'meta_schema_file.c',
   'meta_session_rows.c',
   'meta_slots.c',
   'meta_transaction.c',

@@ -492,7 +492,7 @@ extern const char *const meta_statement_texts[META_STATEMENTS];
 MUST_CHECK int meta_schema_date(struct meta_db *db);
 
 /* Create a database file at `path`, which must not exist. See
- * meta_db_create(). Defined in meta_schema.c. */
+ * meta_db_create(). Defined in meta_schema_file.c. */
 MUST_CHECK int meta_schema_create(const char *path,
                                   uint64_t cluster,
                                   const struct meta_shard_id *id,

@@ -6,6 +6,7 @@ storaged_sources += files(
   'meta_read_find.c',
   'meta_read_hold.c',
   'meta_read_inline.c',
+  'meta_read_layout.c',
   'meta_read_map.c',
   'meta_read_mounts.c',
   'meta_read_names.c',

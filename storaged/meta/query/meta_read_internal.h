@@ -195,7 +195,7 @@ MUST_CHECK int meta_reader_entry(struct meta_reader *reader,
                                  struct meta_inode *ret_inode);
 
 /* Fill in the layout of the requested regular file, which is `inode`. Defined
- * in meta_read.c. */
+ * in meta_read_layout.c. */
 MUST_CHECK int meta_reader_layout(struct meta_reader *reader,
                                   const Gabion__GetLayoutRequest *request,
                                   const struct meta_inode *inode,

@@ -1,0 +1,181 @@
+/* Connects libfuse's session to the device through fusefs/ops/channel.h, and
+ * completes the mount once the kernel has got the reply to INIT. */
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "fusefs/mount/mount_impl.h"
+#include "fusefs/ops/alias.h"
+#include "fusefs/ops/inflight.h"
+#include "fusefs/ops/intake.h"
+#include "fusefs/ops/ops.h"
+#include "fusefs/options/idmap.h"
+#include "fusefs/process/respawn.h"
+
+/* See struct inflight_config. The second is longer than a leader election. */
+#define KILLED_CALLER_MS  1000
+#define UNKNOWN_CALLER_MS 10000
+
+/* INIT is read with a buffer of this size. If another client has replied to it,
+ * the kernel requires room for a whole WRITE, so the read fails with EINVAL and
+ * takes no request. */
+#define INIT_BUFFER_SIZE 16384u
+
+#define READAHEAD_KIB 1024u
+
+static ssize_t read_device(int fd, void *buf, size_t size, void *userdata)
+{
+    struct ops_context *ops = userdata;
+    struct mount *mount = ops->channel.context;
+    bool is_first = ops->channel.init_size == 0;
+    ssize_t n = channel_read(&ops->channel, fd, buf,
+                             is_first ? INIT_BUFFER_SIZE : size);
+
+    if (is_first && n < 0 && errno == EINVAL) {
+        mount->has_missed_init = true;
+        errno = ENODEV; /* libfuse ends its loop without a message */
+    } else if (n < 0 && errno == ENODEV) {
+        /* libfuse waits for its workers, which may still be closing files. */
+        fs_expect_disconnect(ops->client);
+        errno = ENODEV;
+    }
+    return n;
+}
+
+static ssize_t write_device(int fd, struct iovec *iov, int n, void *userdata)
+{
+    struct ops_context *ops = userdata;
+
+    return channel_writev(&ops->channel, fd, iov, n);
+}
+
+static const struct fuse_custom_io device_io = {
+    .read = read_device,
+    .writev = write_device,
+};
+
+/* Complete the origin, and leave the device with the parent. */
+static int allow_successors(struct mount *mount)
+{
+    struct succession *succession = mount->succession;
+    Gabion__MountOrigin *origin = succession->origin;
+    struct channel *channel = &mount->ops.channel;
+    int rc = succession_new_file(succession, SUCCESSION_ORIGIN);
+
+    origin->mount_id = mount->own.id;
+    origin->device_major = mount->own.device_major;
+    origin->device_minor = mount->own.device_minor;
+    origin->init =
+        (ProtobufCBinaryData){ channel->init_size, (uint8_t *)channel->init };
+    origin->max_write = channel->max_write;
+    fs_describe_origin(mount->ops.client, origin);
+    rc = rc != 0 ? rc
+                 : succession_write(succession->fds[SUCCESSION_ORIGIN],
+                                    &origin->base);
+    return rc != 0 ? rc : respawn_announce(succession, getpid());
+}
+
+/* The kernel has got the reply to INIT. */
+static void ready(void *context)
+{
+    struct mount *mount = context;
+    int rc = allow_successors(mount);
+
+    if (rc != 0) {
+        log_warn("this mount cannot outlive its process error=\"%s\"",
+                 err_text(rc));
+    }
+    if (mount->options->allow_idmap == OPTION_YES &&
+        !mount->ops.channel.allows_idmap) {
+        log_warn("allow_idmap has no effect, it needs Linux 6.12 or later");
+    }
+    mountpoint_set_readahead(mount->mountpoint, READAHEAD_KIB);
+    /* Detach stderr before logging: mount(8) prints nothing on success. */
+    daemon_ready(mount->daemon, mount->options->log_file != NULL);
+    log_set_level(mount->options->log_level);
+    log_info("mounted source=%s mountpoint=%s", mount->options->source,
+             mount->mountpoint);
+    if (mount->late_warning != NULL) {
+        log_warn("%s", mount->late_warning);
+    }
+    mount_monitor_attach(mount);
+}
+
+/* inflight_config.reply */
+static void reply_early(void *context, uint64_t unique, int rc)
+{
+    struct mount *mount = context;
+
+    channel_reply(fuse_session_fd(mount->ops.session), unique, rc);
+}
+
+/* inflight_config.note_stall */
+static void note_stall(void *context)
+{
+    const struct mount *mount = context;
+
+    fs_cache_note_stall(mount->ops.client);
+}
+
+static int watch_callers(struct mount *mount)
+{
+    const struct inflight_config config = {
+        .killed_ms = KILLED_CALLER_MS,
+        .unknown_ms = UNKNOWN_CALLER_MS,
+        .exiting_ms = mount->options->client.timeout_ms,
+        .caller_state = caller_state,
+        .reply = reply_early,
+        .note_stall = note_stall,
+        .context = mount,
+    };
+
+    return inflight_new(&config, &mount->ops.channel.inflight);
+}
+
+/* ops_context.expect_unmount */
+static void expect_unmount(void *context)
+{
+    const struct mount *mount = context;
+
+    echo_yield(mount->echo);
+}
+
+/* ops_context.is_bound */
+static bool is_bound(void *context, const char *path)
+{
+    const struct mount *mount = context;
+
+    return mountpoint_is_bound(&mount->own, path);
+}
+
+int mount_open_channel(struct mount *mount)
+{
+    struct channel *channel = &mount->ops.channel;
+    int device = mount->succession->fds[SUCCESSION_DEVICE];
+    int rc = mount->ops.session != NULL ? 0 : mount_new_session(mount, NULL);
+
+    mount->ops.upgrade = upgrade_serve;
+    mount->ops.expect_unmount = expect_unmount;
+    mount->ops.refuse_unmount = mount_monitor_refuse_unmount;
+    mount->ops.is_bound = is_bound;
+    mount->ops.options = mount->options->description;
+    mount->ops.ledger = mount->ledger;
+    alias_set_ledger(mount->ledger);
+    channel->wants_syncfs = mount->options->syncfs != OPTION_NO;
+    channel->allows_idmap = !mount->succession->origin->is_by_descriptor &&
+                            idmap_is_wanted(mount->options);
+    channel->serves_statx = mount->options->btime;
+    channel->refuses_changes = mount->succession->origin->refuses_changes ||
+                               (mount->succession->origin->is_by_descriptor &&
+                                mount_is_read_only(mount));
+    channel->ready = ready;
+    channel->context = mount;
+    (void)fcntl(device, F_SETFL, 0); /* blocking */
+    rc = rc != 0 ? rc : watch_callers(mount);
+    rc = rc != 0 ? rc : intake_new(mount->ledger, &channel->intake);
+    rc = rc != 0 ? rc : ops_order_writebacks(&mount->ops, device);
+    return rc != 0
+               ? rc
+               : fuse_session_custom_io(mount->ops.session, &device_io, device);
+}

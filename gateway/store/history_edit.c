@@ -1,0 +1,239 @@
+/* Adds files to the history of a key, removes them, and makes them current
+ * again. versioning.c decides on these steps and their order. */
+#include "gateway/store/history_edit.h"
+
+#include "client/annotation/record.h"
+#include "gateway/store/history.h"
+#include "gateway/store/history_name.h"
+#include "gateway/store/key.h"
+#include "gateway/store/protection.h"
+#include "gateway/store/retention.h"
+
+static int find_place(const struct change *change,
+                      uint64_t position,
+                      struct history_place *ret_place)
+{
+    int rc = bucket_find_reserved(change->store, change->bucket->info.ino,
+                                  HISTORY_DIRECTORY, &ret_place->index.root);
+
+    ret_place->index.client = change->store->client;
+    history_name_path(change->key, position, ret_place->path);
+    return rc != 0 ? rc
+                   : tree_find_parent(ret_place->index, ret_place->path,
+                                      &ret_place->name);
+}
+
+int history_edit_make_place(const struct change *change,
+                            uint64_t position,
+                            struct history_place *ret_place)
+{
+    const struct fs_info *bucket = &change->bucket->info;
+    int rc = bucket_make_reserved(change->store, change->bucket,
+                                  HISTORY_DIRECTORY, &ret_place->index.root);
+
+    ret_place->index.client = change->store->client;
+    history_name_path(change->key, position, ret_place->path);
+    return rc != 0 ? rc
+                   : tree_make_parent(ret_place->index, ret_place->path,
+                                      bucket->uid, bucket->gid, NULL,
+                                      &ret_place->name);
+}
+
+int history_edit_pin_place(struct change *change,
+                           const struct history_place *place)
+{
+    const char *path =
+        arena_printf(&change->arena, "%s/%s/%s", STORE_RESERVED_NAME,
+                     HISTORY_DIRECTORY, place->path);
+
+    return retention_pin(change, path, place->name.parent);
+}
+
+int history_edit_remove(const struct change *change, uint64_t position)
+{
+    struct history_place place;
+    int rc = find_place(change, position, &place);
+
+    if (rc == 0) {
+        rc = fs_whole_remove(change->store->client, place.name,
+                             (struct fs_condition){ .kind = FS_IF_ANY }, NULL);
+    }
+    if (rc == 0) {
+        tree_prune(place.index, place.path);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int history_edit_publish(struct client *client,
+                         const struct fs_info *source,
+                         struct fs_name name,
+                         struct fs_condition condition,
+                         const struct fs_properties *properties)
+{
+    struct fs_draft *draft = NULL;
+    int rc = fs_draft_new(client, name.parent, &draft);
+
+    if (rc == 0 && source != NULL && source->policy != 0) {
+        rc = fs_draft_set_policy(draft, source->policy);
+    }
+    if (rc == 0 && source != NULL) {
+        const struct fs_range all = { source->ino, source->content_version, 0,
+                                      source->size };
+
+        rc = fs_draft_append(draft, &all, 1);
+    }
+    if (rc == 0) {
+        rc = fs_draft_publish(draft, name, condition, properties, NULL);
+    }
+    fs_draft_free(draft);
+    return rc;
+}
+
+/* Get the present annotation of the object's file, with a record that is intact
+ * and has the object's version. Errors: -ESTALE the bytes have changed */
+static int renew_annotation(struct change *change,
+                            const struct object *object,
+                            struct fs_info *ret_info,
+                            Gabion__S3__Annotation **ret_annotation)
+{
+    const struct record_bytes file = { object->info.ino,
+                                       object->info.content_version };
+    Gabion__S3__Object *record;
+    int rc = fs_whole_stat(change->store->client, file.ino, ret_info);
+
+    annotation_adopt(&change->arena, ret_info);
+    if (rc == 0) {
+        rc = ret_info->content_version == file.content_version
+                 ? annotation_decode(&change->arena, ret_info->annotation,
+                                     ret_annotation)
+                 : -ESTALE;
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if ((*ret_annotation)->object == NULL) {
+        (*ret_annotation)->object = annotation_new_object(&change->arena);
+    }
+    record = (*ret_annotation)->object;
+    record_renew(record, file);
+    record->version = object->version;
+    record->key_hash = key_hash(change->key);
+    record->is_delete_marker = false;
+    return 0;
+}
+
+int history_edit_record_version(struct change *change,
+                                const struct object *object)
+{
+    const struct object_claim *claim = &object->claim;
+    Gabion__S3__Annotation *annotation;
+    struct fs_info info;
+    int rc;
+
+    if (claim->is_intact && claim->version == object->version &&
+        (object->version != 0 || claim->key_hash != 0)) {
+        return 0;
+    }
+    rc = renew_annotation(change, object, &info, &annotation);
+    return rc != 0 ? rc
+                   : annotation_replace(change->store->client, &info,
+                                        annotation, info.mode);
+}
+
+static int copy_file(struct change *change,
+                     const struct object *object,
+                     struct fs_name name,
+                     struct fs_condition condition)
+{
+    struct client *client = change->store->client;
+    struct fs_properties properties = { 0 };
+    Gabion__S3__Annotation *annotation;
+    struct fs_info file;
+    int rc = renew_annotation(change, object, &file, &annotation);
+
+    if (rc == 0) {
+        rc = protection_get_acl(&change->arena, client, &file, FS_ACL_ACCESS,
+                                &properties.acl);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    annotation->object->content_version = FS_CONTENT_PUBLISHED;
+    properties.mode = file.mode & ACCESSPERMS;
+    properties.uid = file.uid;
+    properties.gid = file.gid;
+    properties.retention = file.retention;
+    /* Of a file and its copy, only the one in the history has an anchor. */
+    properties.retention.anchor = file.retention.anchor == 0 ? name.parent : 0;
+    properties.annotation = annotation_encode(&change->arena, annotation);
+    return history_edit_publish(client, &file, name, condition, &properties);
+}
+
+int history_edit_update_copy(struct change *change, uint64_t ino)
+{
+    struct client *client = change->store->client;
+    Gabion__S3__Annotation *annotation;
+    struct fs_info file, copy;
+    int rc;
+
+    if (!change->current->info.is_retained) {
+        return 0; /* a mount may have made it, with any record */
+    }
+    rc = renew_annotation(change, change->current, &file, &annotation);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_whole_stat(client, ino, &copy);
+    annotation_adopt(&change->arena, &copy);
+    annotation->object->content_version = copy.content_version;
+    return rc != 0 ? rc
+                   : annotation_replace(client, &copy, annotation, file.mode);
+}
+
+/* Encrypt a version that is older than the encryption of its key's directory.
+ * The policy of a locked version cannot change. */
+static int follow_directory(const struct change *change,
+                            const struct fs_info *file)
+{
+    struct fs_info directory;
+    int rc = tree_stat_nearest(change_tree(change), change->key, &directory);
+
+    if (rc == 0 && protection_is_encrypted(&directory)) {
+        rc = protection_encrypt(change->store->client, file);
+    }
+    return rc == -EPERM ? 0 : rc;
+}
+
+int history_edit_link(struct change *change,
+                      const struct object *object,
+                      struct fs_name name,
+                      struct fs_condition condition,
+                      bool is_at_key)
+{
+    int rc = history_edit_record_version(change, object);
+
+    if (rc == 0) {
+        rc = follow_directory(change, &object->info);
+    }
+    if (rc == 0) {
+        rc = (is_at_key ? fs_whole_relink : fs_whole_link)(
+            change->store->client, &object->info, name, condition);
+    }
+    return rc == -EXDEV ? copy_file(change, object, name, condition) : rc;
+}
+
+int history_edit_restore(struct change *change,
+                         const struct history_entry *entry)
+{
+    const struct fs_info *file = &entry->object.info;
+    struct fs_name name;
+    int rc = change_make_name(change, file->uid, file->gid, &name);
+
+    if (rc == 0 && file->is_retained) {
+        rc = retention_pin(change, change->key, name.parent);
+    }
+
+    return rc != 0 ? rc
+                   : history_edit_link(change, &entry->object, name,
+                                       change_unchanged(change), true);
+}
