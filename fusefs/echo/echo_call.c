@@ -19,8 +19,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "fusefs/ops/companion.h"
 #include "fusefs/ops/echo_reply.h"
-#include "fusefs/process/companion.h"
 
 #define CLONE_STACK_SIZE 65536
 

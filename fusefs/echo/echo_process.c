@@ -11,7 +11,7 @@
 
 #include "common/clock.h"
 #include "common/thread/process.h"
-#include "fusefs/process/companion.h"
+#include "fusefs/ops/companion.h"
 
 #define POLL_MS 50
 

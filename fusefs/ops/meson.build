@@ -2,6 +2,7 @@ fusefs_sources += files(
   'alias.c',
   'caller.c',
   'channel.c',
+  'companion.c',
   'echo_gate.c',
   'echo_reply.c',
   'handles.c',

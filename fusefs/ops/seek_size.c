@@ -8,8 +8,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fusefs/process/companion.h"
 #include "fusefs/ops/caller.h"
+#include "fusefs/ops/companion.h"
 
 /* The child's requests wait while the client is handed over. */
 #define CHILD_MS 1000

@@ -5,7 +5,7 @@
 
 #include "common/fd_io.h"
 #include "common/log.h"
-#include "fusefs/process/companion.h"
+#include "fusefs/ops/companion.h"
 #include "fusefs/system/mountpoint.h"
 
 #include "client/ledger/handover_marks.h"

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "fusefs/ops/channel.h"
-#include "fusefs/process/companion.h"
+#include "fusefs/ops/companion.h"
 #include "fusefs/system/mountpoint.h"
 
 /* A connection is named after the kernel's internal form of a device number. */

@@ -1,6 +1,5 @@
 fusefs_sources += files(
   'auto_unmount.c',
-  'companion.c',
   'daemon.c',
   'guard.c',
   'respawn.c',

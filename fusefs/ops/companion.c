@@ -1,4 +1,4 @@
-#include "fusefs/process/companion.h"
+#include "fusefs/ops/companion.h"
 
 #include <assert.h>
 #include <pthread.h>
