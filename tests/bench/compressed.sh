@@ -20,7 +20,7 @@ disk_used() {
 }
 
 is_packed() {
-    [ "$(python3 "$here/inventory.py" count "$work/cluster" 'extent WHERE session = 0 AND length > 1024')" = 0 ]
+    [ "$(python3 "$helpers/inventory.py" count "$work/cluster" 'extent WHERE session = 0 AND length > 1024')" = 0 ]
 }
 
 # Whether the space in use has stopped falling.

@@ -13,7 +13,7 @@ up_and_mount
 mkdir "$mnt/samples" "$mnt/burst"
 sync "$mnt"
 cluster mount "$work/listener" inotify >/dev/null
-PYTHONPATH=$here python3 - "$mnt" "$work/listener" "${2:-100000}" "${3:-30}" <<'END'
+python3 - "$mnt" "$work/listener" "${2:-100000}" "${3:-30}" <<'END'
 import itertools
 import multiprocessing
 import statistics

@@ -14,9 +14,9 @@
 client=101 admin_host=102
 hosts="$(node_ids) $client $admin_host"
 # shellcheck source=tests/mount/hosts.sh
-. "$here/hosts.sh"
+. "$helpers/hosts.sh"
 # shellcheck source=tests/mount/link_faults.sh
-. "$here/link_faults.sh"
+. "$helpers/link_faults.sh"
 
 start_hosts() {
     make_config "id = 1234567812345678" "policy = ec:4+2" "shards = ${SHARDS:-1}"

@@ -20,7 +20,7 @@ ip link set lo up
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../mount/lib.sh" "$@"
 # shellcheck source=tests/mount/second_cluster.sh
-. "$here/second_cluster.sh"
+. "$helpers/second_cluster.sh"
 # shellcheck source=tests/bench/far_host.sh
 . "$top/tests/bench/far_host.sh"
 mib=${2:-256} n_files=${3:-10000} huge_mib=${4:-1024}

@@ -54,12 +54,12 @@ report_read() {
     tar cf - -C "$mnt" tree | cat >/dev/null
     echo "$1: cold tar $((n_files * 1000000000 / ($(date +%s%N) - start))) files/s," \
         "$((($(ticks) - before) * 1000000 / $(getconf CLK_TCK) / n_files)) CPU-us per file, RPCs:" \
-        "$(python3 "$here/metrics.py" "$own" |
+        "$(python3 "$helpers/metrics.py" "$own" |
             sed -n 's/^gabion_rpc_sent_seconds_count{method="\(Get.*\|Lookup\|ReadDir\)"} /\1 /p' | paste -sd,)"
 }
 
 is_packed() {
-    [ "$(python3 "$here/inventory.py" count "$work/cluster" inline_data)" -le $((n_files / 100)) ]
+    [ "$(python3 "$helpers/inventory.py" count "$work/cluster" inline_data)" -le $((n_files / 100)) ]
 }
 
 up_and_mount --set rewrite_after=never

@@ -12,7 +12,7 @@ on_disk=1
 # shellcheck source=tests/bench/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
 # shellcheck source=tests/mount/second_cluster.sh
-. "$here/second_cluster.sh"
+. "$helpers/second_cluster.sh"
 rounds=${2:-3} seconds=${3:-2} mib=${4:-256} replicas=${5:-5}
 ssds=${6:-$replicas}
 N_NODES=9

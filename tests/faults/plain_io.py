@@ -1,4 +1,4 @@
-"""The programs of tests/mount/plain_io.sh, and the check of their history.
+"""The programs of tests/mount/consistency/plain_io.sh, and the check of their history.
 
     plain_io.py SEED PROGRESS-FILE STOP-FILE MOUNT...
 

@@ -1,4 +1,4 @@
-"""The rounds of tests/mount/s3_faults.sh: see docs/fault-testing.md.
+"""The rounds of tests/mount/failures/s3_faults.sh: see docs/fault-testing.md.
 
     s3_rounds.py SEED ROUNDS NODES LOG-FOLDER DEV-CLUSTER-COMMAND...
 

@@ -21,7 +21,7 @@ fi
 client=9
 hosts="1 2 3 4 $client"
 # shellcheck source=tests/mount/hosts.sh
-. "$here/hosts.sh"
+. "$helpers/hosts.sh"
 PATIENCE_S=180
 DEAD_AFTER_S=10
 inits=() # by host: a process in its namespaces
@@ -179,7 +179,7 @@ for i in $(seq "$(sized 40 200)"); do
     dd if="$work/files/$i" of="$mnt/files/$i" bs=1M conv=fsync status=none
 done
 for name in meta bulk; do
-    python3 -B "$here/failover_load.py" "$mnt/load" $name "$work/journal/$name" "$seed" $name 2>"$work/load.$name" &
+    python3 -B "$helpers/failover_load.py" "$mnt/load" $name "$work/journal/$name" "$seed" $name 2>"$work/load.$name" &
     loads+=($!)
 done
 
@@ -248,5 +248,5 @@ expect_service "at the end"
 touch "$work"/journal/{meta,bulk}.stop
 end_loads
 on $client sh -c 'umount /mnt/gabion && mount /mnt/gabion'
-python3 -B "$here/failover_check.py" "$mnt/load" "$work/journal" || fail "acknowledged changes are lost"
+python3 -B "$helpers/failover_check.py" "$mnt/load" "$work/journal" || fail "acknowledged changes are lost"
 on 3 gabion fsck >"$work/fsck" 2>&1 || fail "fsck: $(cat "$work/fsck")"

@@ -32,4 +32,4 @@ ldd "$dir/build/storaged/gabion-storaged" | grep -F "$dir/lib/libgrpc.so"
 for unit in "${units[@]}"; do
     CK_TIMEOUT_MULTIPLIER=5 "$top/tests/isolate.sh" "$dir/build/tests/unit/test_$unit"
 done
-"$top/tests/isolate.sh" "$top/tests/mount/express_switch.sh" "$dir/build"
+"$top/tests/isolate.sh" "$top/tests/mount/cluster/express_switch.sh" "$dir/build"

@@ -83,7 +83,7 @@ on_debian() {
     write_commands "$root/srv/gabion"
     # The first step of scripts/quickstart, and the only one that needs the network.
     in_debian "$root" scripts/setup build || fail "scripts/setup failed on Debian $1"
-    in_debian "$root" "${flags[@]}" "${offline[@]}" bash -euxc '. ./commands; tests/mount/basic.sh build' ||
+    in_debian "$root" "${flags[@]}" "${offline[@]}" bash -euxc '. ./commands; tests/mount/mounting/basic.sh build' ||
         fail "a command failed on Debian $1"
     echo "passed on Debian $(cat "$root/etc/debian_version")"
 }

@@ -38,7 +38,7 @@ await_log() {
 
 # has_metric OFFSET PATTERN: of the program whose metrics port is that far above the cluster's
 has_metric() {
-    python3 "$here/metrics.py" $((port + 10000 + $1)) >"$work/series" && grep -qE "$2" "$work/series"
+    python3 "$helpers/metrics.py" $((port + 10000 + $1)) >"$work/series" && grep -qE "$2" "$work/series"
 }
 
 # await_agreement 0|1: on each node

@@ -92,5 +92,5 @@ start_nodes() {
     for pid in "${starting[@]}"; do
         wait "$pid" || fail "a node does not start"
     done
-    inside 1 python3 "$here/new_cluster.py" "$build/ctl/gabion" "$work/cluster"
+    inside 1 python3 "$helpers/new_cluster.py" "$build/ctl/gabion" "$work/cluster"
 }

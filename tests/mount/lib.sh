@@ -11,7 +11,8 @@ set -eu -o pipefail
 
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 build=$(realpath "${1:?usage: $0 BUILD-FOLDER}")
-here=$top/tests/mount
+here=$(cd "$(dirname "$0")" && pwd) # the folder of the test, with its own helpers
+helpers=$top/tests/mount            # those that several folders share
 work=$(mktemp -d "${GABION_TEST_DIR:-/var/tmp}/gabion-test.XXXXXX")
 # In memory where there is plenty: clusters of tests that run side by side would
 # wait for the syncs of one another. What is killed finds its files there, too.
@@ -22,7 +23,7 @@ mnt=$work/mnt
 mkdir "$mnt"
 chmod 711 "$work" # for tests as other users
 
-export PYTHONDONTWRITEBYTECODE=1 # helpers import each other
+export PYTHONPATH=$helpers PYTHONDONTWRITEBYTECODE=1 # helpers import each other
 export GABION_TEST_TOOL=$build/ctl/gabion
 # Tests stop clients and clusters, for which every sync(2) on the machine would wait.
 export GABION_SYNCFS=${GABION_SYNCFS:-no}
@@ -195,7 +196,7 @@ wait_until() {
 
 # await_new_cluster [FOLDER]: its weights and leaders change in its first seconds.
 await_new_cluster() {
-    python3 "$here/new_cluster.py" "$build/ctl/gabion" "${1:-$work/cluster}"
+    python3 "$helpers/new_cluster.py" "$build/ctl/gabion" "${1:-$work/cluster}"
 }
 
 # start_cluster [OPTION...]: of dev-cluster up
@@ -230,7 +231,7 @@ check_metadata() {
 }
 
 du_equals_walk() {
-    gabion du --json "$2" | python3 "$here/du_check.py" "$1"
+    gabion du --json "$2" | python3 "$helpers/du_check.py" "$1"
 }
 
 # await_du DIR PATH: gabion du of PATH in the cluster comes to equal a walk of DIR

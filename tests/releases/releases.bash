@@ -1,5 +1,5 @@
 # The releases. Each line of `list` has a version, its commit and its feature level, the oldest first.
-# VERSION.tar.xz is a cluster that this release has stored: see tests/mount/stored_release.sh.
+# VERSION.tar.xz is a cluster that this release has stored: see tests/mount/upgrade/stored_release.sh.
 # Needs $top.
 #
 # shellcheck shell=bash disable=SC2034,SC2154

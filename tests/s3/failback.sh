@@ -4,7 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../mount/lib.sh" "$@"
 # shellcheck source=tests/mount/second_cluster.sh
-. "$here/second_cluster.sh"
+. "$helpers/second_cluster.sh"
 N_NODES=1 N_SHARDS=2
 disk=$work/disk
 

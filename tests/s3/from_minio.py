@@ -1,6 +1,6 @@
 """Fill a MinIO, follow docs/minio.md, and send one table of requests to both servers.
 
-tests/mount/from_minio.sh starts them.
+tests/mount/server/from_minio.sh starts them.
 """
 import base64
 import hashlib

@@ -3,7 +3,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../mount/lib.sh" "$@"
 # shellcheck source=tests/mount/second_cluster.sh
-. "$here/second_cluster.sh"
+. "$helpers/second_cluster.sh"
 N_NODES=1 N_SHARDS=1
 PATH=$build/storaged:$PATH # for gabion restore
 

@@ -17,7 +17,7 @@ test('s3_event_failover', files('event_failover.sh'), args: [meson.project_build
 test('s3_upgrade', files('upgrade.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', timeout: 1200)
 
-test('s3_from_minio', files('../mount/from_minio.sh'), args: [meson.project_build_root()],
+test('s3_from_minio', files('../mount/server/from_minio.sh'), args: [meson.project_build_root()],
   suite: 'packages', timeout: 1200)
 
 test('s3_identity_sites', files('identity_sites.sh'), args: [meson.project_build_root()],

@@ -3,7 +3,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../mount/lib.sh" "$@"
 # shellcheck source=tests/mount/second_cluster.sh
-. "$here/second_cluster.sh"
+. "$helpers/second_cluster.sh"
 N_NODES=3 N_SHARDS=2 MOUNT_OPTIONS=btime
 
 (umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")

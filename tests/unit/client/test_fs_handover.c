@@ -1,5 +1,5 @@
 /* client/api/fs_handover.h: state that no program sees until a rare moment.
- * tests/mount/handover.sh covers the rest. `_i` is 1 for a crash. */
+ * tests/mount/mounting/handover.sh covers the rest. `_i` is 1 for a crash. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Examinations and forwarding, without TLS. The fixture's client has a wrong
  * address for the target, so only the relay reaches it. Lost packets need
- * nftables: see tests/mount/links.sh. */
+ * nftables: see tests/mount/failures/links.sh. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <poll.h>

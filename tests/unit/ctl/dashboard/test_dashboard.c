@@ -1,5 +1,5 @@
 /* The dashboard's advice, events and history, for samples that the tests make
- * up. tests/mount/dashboard.sh has real clusters. */
+ * up. tests/mount/monitoring/dashboard.sh has real clusters. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* When the owner's command runs, and what it gets. tests/mount/notify.sh has a
- * real cluster. */
+/* When the owner's command runs, and what it gets.
+ * tests/mount/monitoring/notify.sh has a real cluster. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* What a shard enforces of the flags of chattr(1) against a client that checks
- * nothing itself, and birth times. tests/mount/chattr.sh covers transactions.
- */
+ * nothing itself, and birth times. tests/mount/posix/chattr.sh covers
+ * transactions. */
 #include <errno.h>
 #include <sys/stat.h>
 

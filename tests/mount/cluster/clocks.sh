@@ -1,0 +1,85 @@
+#!/bin/bash
+# A wrong clock on a node, a mount or a gateway is reported. It affects neither file times,
+# nor connections, nor the expiry of uploads.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/../lib.sh" "$@"
+# shellcheck source=tests/mount/clock_lib.sh
+. "$helpers/clock_lib.sh"
+N_NODES=3 N_SHARDS=1
+
+# s3 STATEMENT: in Python, with the client `s3` and the arguments `at` of an object
+s3() {
+    AWS_EC2_METADATA_DISABLED=true no_proxy='*' python3 -c 'import boto3, os
+s3 = boto3.client("s3", endpoint_url=os.environ["AWS_ENDPOINT_URL"], region_name="us-east-1")
+at = dict(Bucket="docs", Key="key")
+'"$1"
+}
+has_upload() {
+    s3 'exit(not s3.list_multipart_uploads(Bucket="docs").get("Uploads"))'
+}
+stamps_now() {
+    touch "$mnt/probe" && is_now "$(stat -c %Y "$mnt/probe")"
+}
+stamps_ahead() {
+    touch "$mnt/probe" && is_now $(($(stat -c %Y "$mnt/probe") - 30 * day))
+}
+
+up_with_clocks
+set_clocks -1800 mount
+with_clock mount cluster mount "$mnt" "metrics=127.0.0.1:$((port + 10007))" >/dev/null
+eval "$(with_clock gateway cluster s3 ann)"
+
+echo "a mount that starts with a slow clock"
+wait_until 60 stamps_now || fail "files get the mount's time"
+await_status "'mount $mnt on' in warnings and 's behind the nodes' in warnings and warnings.count('clock') == 1"
+has_metric 7 'clock_offset_seconds -1(799|80)' || fail "no metric: $(grep clock "$work/series")"
+await_log mount.log "clock is wrong"
+
+echo "steps back, to before the certificates were issued"
+set_clocks $((-30 * day)) mount gateway 1
+await_status "warnings.count('clock skew: 259') == 3 and 'gateway ' in warnings and 'node 1: ' in warnings"
+for id in 2 3; do
+    cluster kill $id
+    with_clock $id cluster start $id
+    wait_healthy "after a restart of node $id"
+done
+cluster kill 2 # a write now needs new connections to node 3
+dd if=/dev/urandom of="$mnt/data" bs=1M count=1 conv=fsync status=none
+s3 's3.create_bucket(Bucket="docs"); s3.put_object(**at, Body=bytes(1 << 20))'
+with_clock 2 cluster start 2
+set_clocks 0 mount 1
+await_agreement 1
+
+echo "a slow gateway begins an upload, and a fast one checks its age"
+s3 's3.create_multipart_upload(**at)'
+set_clocks $((30 * day)) fast
+with_clock fast cluster --gateway 2 s3 ann >/dev/null
+await_status "'s ahead of the nodes' in warnings"
+has_upload || fail "a wrong clock has expired an upload"
+cluster stop s3-2
+
+echo "without agreement, expiry waits"
+set_clocks $((30 * day)) 2
+set_clocks $((60 * day)) 3
+await_agreement 0
+with_clock fast cluster start s3-2
+await_log s3-2/log "no majority of the hosts' clocks"
+await_status "'no agreed time: only 1 of 3 clocks agree' in warnings"
+has_upload || fail "an upload has expired without an agreed time"
+set_clocks $((30 * day)) 1 3 mount
+await_log s3-2/log "removed an abandoned upload"
+
+echo "each write changes a ctime that is in the future"
+wait_until 120 stamps_ahead || fail "the mount does not follow the nodes"
+echo 0 | dd of="$mnt/account" conv=fsync status=none
+set_clocks 0 1 2 3 mount gateway fast
+wait_until 120 stamps_now || fail "the mount does not follow the nodes back"
+python3 -c 'import os, sys
+fd = os.open(sys.argv[1], os.O_WRONLY)
+seen = [os.fstat(fd).st_ctime_ns]
+for text in b"1", b"2":
+    os.pwrite(fd, text, 0)
+    seen.append(os.fstat(fd).st_ctime_ns)
+os.fsync(fd)
+assert seen[0] < seen[1] < seen[2] == os.fstat(fd).st_ctime_ns, seen' "$mnt/account"
+await_status "'clock' not in warnings"

@@ -1,0 +1,163 @@
+#!/bin/bash
+# Clients that are kept to a directory: all works there, and nothing elsewhere.
+# refusals.sh has those that try by other programs than ours.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/../lib.sh" "$@"
+short_form_cluster 1 2
+
+ann=$work/mnt-ann
+web=$work/mnt-web
+mkdir "$ann" "$web"
+
+start_cluster --tls
+be_admin
+cluster mount "$mnt" >/dev/null
+mkdir "$mnt/home" "$mnt/old"
+head -c 100000 /dev/urandom >"$mnt/secret"
+
+expect_error "run gabion volume convert" add_client x --path /old
+expect_error "is not a directory" add_client x --path /secret/x
+add_client ann --path /home/ann
+add_client web --path /home/ann --mode ro
+add_client notes --path /home/ann/notes --squash all
+gabion client list | sort | diff - <(printf '%s\n' "ann /home/ann rw squash=none" \
+    "notes /home/ann/notes rw squash=all" "web /home/ann ro squash=none") || fail "gabion client list"
+
+# Missing parents are created, and an ordinary user can write to the new directory.
+touch_as() { # UID DIRECTORY
+    (cd "$2" && setpriv --reuid="$1" --regid="$1" --clear-groups touch "of-$1")
+}
+add_client bob --path /srv/users/bob --owner 1234:50
+add_client eve --path /srv/users/eve 2>"$work/notice"
+grep -q 'mode 1777' "$work/notice" || fail "no notice about the mode: $(cat "$work/notice")"
+add_client www --path /home/ann/sites/www --mode ro
+expect_error "omit --owner" add_client x --path /srv/users/bob --owner 1
+owners=$(stat -c %u:%g:%a "$mnt"/{srv,srv/users,srv/users/{bob,eve},home/ann/sites/www} | paste -sd' ')
+[ "$owners" = "0:0:755 0:0:755 1234:50:755 0:0:1777 0:0:755" ] || fail "owners and modes: $owners"
+mount_as bob /srv/users/bob "$ann"
+touch_as 1234 "$ann"
+expect_error "Permission denied" touch_as 1235 "$ann"
+fusermount3 -u "$ann"
+has_no_client() {
+    ! pgrep -f "gabion-fusefs .* $1 " >/dev/null
+}
+wait_until 60 has_no_client "$ann" || fail "a client that logs to syslog does not exit"
+mount_as eve /srv/users/eve "$ann"
+touch_as 1235 "$ann"
+fusermount3 -u "$ann"
+
+# Its own directory is a filesystem like any other.
+expect_error "this client may mount /home/ann" mount_as ann / "$ann"
+expect_error "this client may mount /home/ann" mount_as ann /home/anna "$ann"
+mount_as ann /home/ann "$ann"
+head -c "$(sized 3000000 9000000)" /dev/urandom >"$work/file"
+cp "$work/file" "$ann/file"
+mkdir -p "$ann/a/b/c/d"
+cp -r "$helpers" "$ann/a/b/tests"
+diff -r "$helpers" "$ann/a/b/tests"
+mv "$ann/a/b/tests" "$ann/a/moved"
+ln "$ann/file" "$ann/a/link"
+mv "$ann/file" "$ann/a/b/c/d/file"
+setfattr -n user.colour -v red "$ann/a/link"
+cp --reflink=auto "$ann/a/link" "$ann/a/copy"
+flock -n "$ann/a/copy" true
+sync "$ann/a/copy"
+rm "$ann/a/link"
+cmp "$work/file" "$mnt/home/ann/a/b/c/d/file"
+cmp "$work/file" "$mnt/home/ann/a/copy"
+diff -r "$helpers" "$mnt/home/ann/a/moved"
+rm -r "$ann/a/moved"
+[ "$(ls "$mnt/home/ann/a")" = "b
+copy" ] || fail "there is $(ls "$mnt/home/ann/a")"
+
+# Others' changes are seen there, and what they move in is a copy.
+head -c 3000000 "$work/file" >"$mnt/old/big"
+cp "$mnt/old/big" "$mnt/home/ann/small-$$"
+mv "$mnt/old" "$mnt/home/ann/given"
+cmp <(head -c 3000000 "$work/file") "$ann/given/big"
+if ln "$mnt/secret" "$mnt/home/ann/secret" 2>/dev/null; then
+    fail "a file was linked into what is a client's"
+fi
+
+# Encrypted files, by the key of the directory alone.
+mkdir "$ann/hidden"
+"$build/ctl/gabion" policy "$ann/hidden" default,encrypted
+cp "$work/file" "$helpers/lib.sh" "$ann/hidden"
+sync "$ann/hidden"/*
+cmp "$work/file" "$mnt/home/ann/hidden/file"
+cmp "$helpers/lib.sh" "$mnt/home/ann/hidden/lib.sh"
+
+# Who may only read does that.
+mount_as web /home/ann/a "$web"
+cmp "$work/file" "$web/copy"
+expect_error "Read-only file system" touch "$web/copy"
+"$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/home/ann/a" "$web" -o "remount,rw"
+must_not_write() {
+    expect_error "Permission denied" touch "$web/copy"
+    is_logged 'audit refused=/gabion.Meta/Submit who=client/web/.* reason="the client is read-only"'
+}
+wait_until 60 must_not_write || fail "no audit line of a change"
+fusermount3 -u "$web"
+
+# Files of who is nobody are nobody's.
+mount_as notes /home/ann/notes "$web"
+echo note >"$web/note"
+sync "$web/note"
+[ "$(stat -c %u:%g "$ann/notes/note")" = 65534:65534 ] || fail "owned by $(stat -c %u:%g "$ann/notes/note")"
+cat "$ann/notes/note" >/dev/null
+expect_error "Operation not permitted" mknod "$web/disk" b 8 0
+mknod "$web/whiteout" c 0 0
+expect_error "Operation not permitted" setfattr -n security.capability -v 0x0100000280000000000000000000000000000000 "$web/note"
+
+# A squashed client keeps refused pages in the nearest directory that is not immutable.
+mkdir -p "$web/open/closed/inner"
+printf old >"$web/open/closed/inner/file"
+python3 - "$web/open/closed/inner/file" "$ann/notes/open/closed" <<'END'
+import mmap, subprocess, sys, unittest
+with open(sys.argv[1], "r+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+    subprocess.check_call(["chattr", "-R", "+i", sys.argv[2]])
+    pages[:] = b"new"
+    unittest.TestCase().assertRaises(OSError, pages.flush)
+END
+[ "$(cat "$ann"/notes/open/{closed/inner/*,file.conflict-*})" = oldnew ] || fail "the refused pages are lost"
+[ "$(stat -c %u:%a:%h "$web"/open/file.conflict-*)" = 65534:600:1 ] || fail "a wrong conflict file: $(ls -l "$web/open")"
+
+# limited NAME: what the cluster says of its limits
+limited() {
+    gabion client limit "$1" | grep -o ' ops=.*\| bytes=.*'
+}
+
+# Who is limited has a minute to do for 60 MB, others are done meanwhile, and so is
+# he once the limit is gone. What is about names waits, too.
+gabion client limit ann --bytes 1M
+[ "$(limited ann)" = " bytes=1M" ] || fail "gabion client limit: $(gabion client limit ann)"
+await_map
+began=$SECONDS
+head -c 60000000 /dev/zero >"$work/zeros"
+cp "$work/zeros" "$ann/slow" &
+slow=$!
+loads+=("$slow")
+head -c "$(sized 2000000 10000000)" "$work/zeros" >"$mnt/quick"
+sync "$mnt/quick"
+kill -0 "$slow" || fail "a limited client wrote 60 MB within $((SECONDS - began)) s"
+gabion client limit ann --bytes 0 --ops 10
+await_map
+wait "$slow" || fail "a limited client could not write"
+sync "$ann/slow"
+[ $((SECONDS - began)) -lt 45 ] || fail "a limit that was lifted lasted for $((SECONDS - began)) s"
+cmp "$work/zeros" "$mnt/home/ann/slow"
+began=$SECONDS
+for i in {1..50}; do
+    mkdir "$ann/a/b/$i"
+    sync "$ann/a/b/$i"
+done
+[ $((SECONDS - began)) -ge 3 ] || fail "50 directories within $((SECONDS - began)) s, at 10 calls a second"
+gabion client limit ann --ops 0
+[ -z "$(limited ann)" ] || fail "limits are left: $(limited ann)"
+gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
+
+gabion client remove ann
+wait_until 60 is_shut "$ann" || fail "a client that was removed still reads"
+fusermount3 -uz "$ann"
+fusermount3 -u "$web"
+echo "confined clients have theirs, and nothing else"
