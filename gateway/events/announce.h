@@ -5,9 +5,10 @@
 #include "common/clock.h"
 
 #include "gateway/events/delivery.h"
+#include "gateway/protocol/date.h"
 
 /* The most by which the times of two clients differ. */
-#define CLOCKS_APART_NS (2 * CLOCK_WRONG_MS * NS_PER_MS)
+#define CLOCKS_APART_NS (2 * CLOCK_WRONG_MS * (NS_PER_S / MS_PER_S))
 
 /* Report the creation of the object at `path`, if `info` is one. */
 MUST_CHECK int announce_object(struct delivery *delivery,

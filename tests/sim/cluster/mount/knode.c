@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "tests/sim/cluster/mount/kernel.h"
 #include "tests/sim/cluster/run/report.h"
