@@ -138,24 +138,21 @@ def check_truncations():
         assert found == data, f"{way} has read {len(found)} bytes of {set(found)}, not {len(data)}"
 
 
+def seek_after_cuts(name):
+    writer = os.open(THERE / name, os.O_RDWR | os.O_CREAT)
+    fd = os.open(HERE / name, os.O_RDWR)
+    for _ in range(min(N_CHANGES, 500)):
+        os.pwrite(writer, b"x" * 9000, 0)
+        os.pread(fd, 9000, 0)
+        os.ftruncate(writer, 100)
+        threading.Thread(target=os.utime, args=[THERE / name]).start()
+        assert os.lseek(fd, 0, os.SEEK_END) == 100
+
+
 def check_seeks_after_cuts():
-    """Each change of the file's times is an invalidation, for which the kernel discards replies."""
-    writer = os.open(THERE / "sought", os.O_RDWR | os.O_CREAT)
-    fd, stop = os.open(HERE / "sought", os.O_RDWR), threading.Event()
-
-    def touch():
-        while not stop.is_set():
-            os.utime(THERE / "sought")
-
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        job = pool.submit(touch)
-        try:
-            for size in [9000, 100] * N_CHANGES:
-                os.ftruncate(writer, size)
-                assert (found := os.lseek(fd, 0, os.SEEK_END)) == size, f"{found}, not {size}"
-        finally:
-            stop.set()
-        job.result()
+    """The kernel discards a reply that an invalidation crosses, here about one in 500."""
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        list(pool.map(seek_after_cuts, [f"sought-{n}" for n in range(16)]))
 
 
 def check_readers_after_a_cut():
