@@ -1,6 +1,7 @@
 cli_sources = files(
   'argument_values.c',
   'consent.c',
+  'fstab.c',
   'local_cluster.c',
   'local_path.c',
   'local_server.c',

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/fstab.h"
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/config.h"
@@ -60,7 +61,7 @@ static bool is_suitable(const struct local_server *server,
         }
     }
     if (host_disks_check_plain(path, NULL) != 0 ||
-        host_disks_check_mounted(path, NULL) != 0) {
+        fstab_check_mounted(path, NULL) != 0) {
         return false;
     }
     if (server_files_is_missing(path) &&

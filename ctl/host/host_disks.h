@@ -43,10 +43,6 @@ MUST_CHECK int host_disks_check_only(const char *path,
                                      const char *pattern,
                                      struct errmsg *msg);
 
-/* Check that every mount point of /etc/fstab at or above `path` is mounted. The
- * path need not exist. Errors: -ENODEV, described in `msg` */
-MUST_CHECK int host_disks_check_mounted(const char *path, struct errmsg *msg);
-
 /* Check that a path can be written in storaged.conf and in a systemd unit.
  * Errors: -EINVAL, described in `msg` */
 MUST_CHECK int host_disks_check_plain(const char *path, struct errmsg *msg);

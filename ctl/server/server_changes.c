@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "cli/fstab.h"
 #include "common/clock.h"
 #include "common/fd_io.h"
 #include "ctl/host/host_copy.h"
@@ -94,7 +95,7 @@ static int check_empty(const struct server_disks *disks,
                        struct errmsg *msg)
 {
     uint32_t node = 0;
-    int rc = host_disks_check_mounted(path, msg);
+    int rc = fstab_check_mounted(path, msg);
 
     if (rc == 0 && disks->metadata != NULL) {
         rc = host_disks_check_apart(path, disks->metadata, msg);

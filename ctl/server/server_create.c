@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include "cli/fstab.h"
 #include "cli/node_files.h"
 #include "common/crypto/key_file.h"
 #include "common/tls/authority.h"
@@ -45,7 +46,7 @@ static int check_dirs(const struct server_disks *disks, struct errmsg *msg)
         }
     }
     for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        rc = host_disks_check_mounted(disks->list[i].path, msg);
+        rc = fstab_check_mounted(disks->list[i].path, msg);
         if (rc == 0 && disks->metadata != NULL) {
             rc = host_disks_check_apart(disks->list[i].path, disks->metadata,
                                         msg);

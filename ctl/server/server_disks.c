@@ -8,6 +8,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "cli/fstab.h"
 #include "cli/node_files.h"
 #include "ctl/host/host_container.h"
 #include "ctl/host/host_mounts.h"
@@ -337,7 +338,7 @@ static int resolve(struct server_disks *disks,
         return 0;
     }
     *ret_path = host_mounts_canonical(path, &disks->arena);
-    rc = host_disks_check_mounted(path, msg);
+    rc = fstab_check_mounted(path, msg);
     return rc == 0 ? host_disks_check_plain(*ret_path, msg) : rc;
 }
 

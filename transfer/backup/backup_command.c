@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cli/admin/snapshot_options.h"
+#include "cli/fstab.h"
 #include "cli/local_path.h"
 #include "cli/output/mirror_figures.h"
 #include "cli/output/size_text.h"
@@ -247,6 +248,30 @@ static bool is_own_mount(const struct command_run *run, const char *folder)
                           &ignored) == 0;
 }
 
+/* Whether the run may begin a new series of backups at its location. */
+static bool may_begin(const struct backup_run *work)
+{
+    return work->record.stored.backup == 0 || work->config.adopts;
+}
+
+/* A job that finds its earlier backups below the mount point continues. */
+static int check_mounted(const struct backup_run *work)
+{
+    struct errmsg why = { "" };
+    int rc = work->config.store == NULL
+                 ? fstab_check_mounted(option(work, "to"), &why)
+                 : 0;
+
+    if (rc != 0 && may_begin(work)) {
+        *work->run->msg = why;
+        return rc;
+    }
+    if (rc != 0) {
+        (void)fprintf(stderr, "gabion: warning: %s\n", why.text);
+    }
+    return 0;
+}
+
 /* A job that already stores there continues, since another tool may copy its
  * backups out of the cluster. */
 static int check_location(struct backup_run *work)
@@ -295,7 +320,7 @@ static void hold_for_client(const struct backup_record *record,
 
 static int open_folder(struct backup_run *work)
 {
-    bool creates = work->record.stored.backup == 0 || work->config.adopts;
+    bool creates = may_begin(work);
     int rc = command_connect_store(work->run, option(work, "to"), creates,
                                    &work->config.store);
 
@@ -400,8 +425,9 @@ static int store(struct backup_run *work)
     const struct archive_send_result *result = &work->result;
     struct read_hold hold = { .run = run, .command = "send" };
     struct backup_record *record = &work->record;
-    int rc = check_location(work);
+    int rc = check_mounted(work);
 
+    rc = rc != 0 ? rc : check_location(work);
     rc = rc != 0 ? rc : select_snapshot(work);
     if (rc == 0 && work->config.store == NULL) {
         rc = open_folder(work);

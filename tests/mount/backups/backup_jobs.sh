@@ -107,6 +107,22 @@ status_shows '[j["location"].endswith("/backup") for j in s["backups"] if j["in_
 gabion notify cat --test | contains "/backup are stored in this cluster" || fail "notifications lack the warning"
 gabion send /home --to "$work/inside/backup" --forget
 
+echo "a disk that is not mounted"
+mkdir "$work/usb"
+echo "LABEL=usb $work/usb ext4 nofail" >"$work/fstab"
+to_usb() {
+    unshare --mount sh -c 'mount --bind "$0" /etc/fstab && exec "$@"' "$work/fstab" \
+        "$build/ctl/gabion" send /home --to "$work/usb/home" --cluster "127.0.0.1:$((port + 1))" "$@"
+}
+expect_error "is not mounted" to_usb
+[ -z "$(ls -A "$work/usb")" ] || fail "a backup is stored below the mount point"
+mount -t tmpfs tmpfs "$work/usb"
+to_usb
+umount "$work/usb"
+{ to_usb 2>&1 || true; } | contains "is not mounted" || fail "a later run does not name the cause"
+expect_error "is not mounted" to_usb --adopt
+to_usb --forget
+
 echo "a read-only identity"
 add_client reader --mode ro
 gabion snapshot create /home first
