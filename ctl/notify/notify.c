@@ -1,8 +1,11 @@
 #include "ctl/notify/notify.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <signal.h>
+#include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -10,6 +13,9 @@
 #include "ctl/notify/notify_shell.h"
 
 #define PAUSE_S_MAX 10u /* between samples */
+
+/* A word with one of these is more than the name of a program. */
+#define SHELL_SPECIAL "\"'\\$`<>(){}[]*?~=#!"
 
 struct watch {
     struct sampler sampler;
@@ -54,6 +60,48 @@ int notify_check_shell(struct errmsg *msg)
         return -EINVAL;
     }
     return 0;
+}
+
+/* `word` has no special character. Only the shell knows its own commands. */
+static int find_program(const char *word)
+{
+    const struct notice none = { .health = "" };
+    char query[PATH_MAX + sizeof "command -v  >/dev/null"];
+    struct errmsg unused;
+    struct stat status;
+
+    if (strchr(word, '/') == NULL) {
+        (void)snprintf(query, sizeof query, "command -v %s >/dev/null", word);
+        return notify_shell_run(query, &none, NOTIFY_SHELL_TIMEOUT_MS,
+                                &unused) == -EIO
+                   ? -ENOENT
+                   : 0;
+    }
+    if (stat(word, &status) != 0 || access(word, X_OK) != 0) {
+        return -errno;
+    }
+    return S_ISDIR(status.st_mode) ? -EISDIR : 0;
+}
+
+void notify_warn_if_missing(const char *command)
+{
+    const char *start = command + strspn(command, " \t\n");
+    size_t length = strcspn(start, " \t\n;|&");
+    char word[PATH_MAX];
+    int rc;
+
+    if (length == 0 || length >= sizeof word ||
+        strcspn(start, SHELL_SPECIAL) < length) {
+        return;
+    }
+    (void)snprintf(word, sizeof word, "%.*s", (int)length, start);
+    rc = find_program(word);
+    if (rc != 0) {
+        (void)fprintf(
+            stderr,
+            "gabion: warning: notifications will fail: cannot run %s: %s\n",
+            word, strerrordesc_np(-rc));
+    }
 }
 
 void notify_watch(const struct notify_options *options, FILE *file)

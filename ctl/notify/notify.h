@@ -20,6 +20,10 @@ struct notify_options {
 /* Errors, described in `msg`: -EINVAL the system has no shell for commands */
 MUST_CHECK int notify_check_shell(struct errmsg *msg);
 
+/* Print a warning to stderr if the first word of a shell command is a program
+ * that cannot be run. A word that the shell would expand is not checked. */
+void notify_warn_if_missing(const char *command);
+
 /* Watch until SIGINT or SIGTERM arrives, and print each subject to `file`.
  * Whatever prevents the queries is itself a reason to notify. The process must
  * have no other thread yet. */

@@ -229,13 +229,18 @@ static int check(struct tree_call *call, struct errmsg *msg)
 
 static int run(const struct tree_call *call, struct errmsg *msg)
 {
+    const struct server_options *options = call->request;
+
     for (size_t i = 0; i < call->n_operands; i++) {
         if (is_word(call->operands[i], "help")) {
             (void)fputs(help, call->file);
             return 0;
         }
     }
-    return server_run(call->request, msg);
+    if (options->notify != NULL) {
+        notify_warn_if_missing(options->notify);
+    }
+    return server_run(options, msg);
 }
 
 static const struct tree_parser parsers[] = {

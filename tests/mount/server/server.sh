@@ -35,12 +35,19 @@ chmod 500 c
 refuses 'Permission denied' a b c
 chmod 700 c
 refuses 'was interrupted' a b
-GABION_S3_CREATE_BUCKETS=first,second start a b c
+GABION_S3_CREATE_BUCKETS=first,second start a b c --notify "$work/missing --to ann"
+must_log "notifications will fail: cannot run $work/missing: No such file"
 must_log 'Created a NEW, EMPTY cluster'
 must_log 'share one disk'
 must_log 'policy ec:2\+1. gives 100 % more space'
 ! is_logged '^survives' || fail "one disk is said to survive a failure"
 refuses 'in use by another gabion server' c
+refuses 'cannot run /etc/passwd: Permission denied' c --notify /etc/passwd
+refuses 'cannot run no-such-mailer' c --notify 'no-such-mailer -s x'
+for command in 'exit 0' 'A=1 cat' /bin/cat; do
+    refuses 'in use' c --notify "$command"
+    ! grep 'will fail' "$work/said" || fail "a warning about '$command'"
+done
 refuses 'ports with --address' second
 refuses 'choose another with --s3' second --address 127.0.0.1:7900
 [ -z "$(ss -Hltn | awk '$4 !~ /127\.0\.0\.1/')" ] || fail "a port is not on loopback: $(ss -Hltn)"
