@@ -42,6 +42,30 @@ static struct errmsg list_addresses(const struct cluster_map *map,
     return list;
 }
 
+/* A clause on the first of the nodes whose certificate is rejected, or "". */
+static struct errmsg name_untrusted(const struct client *client,
+                                    const struct cluster_map *map,
+                                    const uint32_t *ids,
+                                    size_t n)
+{
+    struct errmsg clause = { "" };
+
+    for (size_t i = 0; i < n && clause.text[0] == '\0'; i++) {
+        const struct cluster_node *node = cluster_map_node(map, ids[i]);
+        struct rpc_peer *peer;
+
+        if (node != NULL &&
+            rpc_client_node(client->rpc, node->id, node->address, &peer) == 0 &&
+            rpc_peer_is_untrusted(peer)) {
+            errmsg_set(&clause,
+                       "; TLS verification failed: %s belongs to another "
+                       "cluster, or its certificate has expired",
+                       node->address);
+        }
+    }
+    return clause;
+}
+
 static bool find_shard(const struct client *client,
                        const struct cluster_map *map,
                        struct errmsg *msg)
@@ -51,8 +75,10 @@ static bool find_shard(const struct client *client,
 
         if (session_is_down(client->session, i)) {
             errmsg_set(
-                msg, "a quorum of metadata shard %" PRIu32 " on %s", i,
-                list_addresses(map, shard->replicas, shard->n_replicas).text);
+                msg, "a quorum of metadata shard %" PRIu32 " on %s%s", i,
+                list_addresses(map, shard->replicas, shard->n_replicas).text,
+                name_untrusted(client, map, shard->replicas, shard->n_replicas)
+                    .text);
             return true;
         }
     }
@@ -70,8 +96,9 @@ static bool find_nodes(const struct client *client,
                    : 0;
 
     if (n > 0) {
-        errmsg_set(msg, "enough nodes to write data; unreachable are %s",
-                   list_addresses(map, ids, n).text);
+        errmsg_set(msg, "enough nodes to write data; unreachable are %s%s",
+                   list_addresses(map, ids, n).text,
+                   name_untrusted(client, map, ids, n).text);
     }
     return n > 0;
 }

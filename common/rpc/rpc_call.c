@@ -275,14 +275,20 @@ static int status_error(const struct rpc_call_impl *impl)
 static void note_failure(struct rpc_call_impl *impl)
 {
     const char *own = impl->exchange.abort_reason;
+    struct rpc_peer *contacted = impl->relay != NULL ? impl->relay : impl->peer;
+    enum rpc_cause cause;
 
     impl->reason =
         own != NULL ? strdup(own)
                     : strndup((const char *)GRPC_SLICE_START_PTR(impl->details),
                               GRPC_SLICE_LENGTH(impl->details));
-    if (impl->status == GRPC_STATUS_UNAVAILABLE &&
-        rpc_texts_find_cause(rpc_call_reason(impl->call)) == RPC_CAUSE_DAMAGE) {
-        rpc_peer_note_damage(impl->relay != NULL ? impl->relay : impl->peer);
+    cause = impl->status == GRPC_STATUS_UNAVAILABLE
+                ? rpc_texts_find_cause(rpc_call_reason(impl->call))
+                : RPC_CAUSE_UNKNOWN;
+    if (cause == RPC_CAUSE_DAMAGE) {
+        rpc_peer_note_damage(contacted);
+    } else if (cause == RPC_CAUSE_CERTIFICATE) {
+        rpc_peer_note_untrusted(contacted);
     }
     log_debug("rpc failed method=%s peer=%s error=%s status=%d detail=\"%s\"",
               impl->call->method->path, impl->peer->address,

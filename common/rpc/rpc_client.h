@@ -78,6 +78,10 @@ MUST_CHECK int rpc_client_peer(struct rpc_client *client,
  * faulty (common/rpc/path/path_watch.h). */
 bool rpc_peer_is_up(const struct rpc_peer *peer);
 
+/* Whether the peer's certificate has failed verification within the last
+ * minute, and it has not replied since. Use it only for messages. */
+bool rpc_peer_is_untrusted(const struct rpc_peer *peer);
+
 const char *rpc_peer_address(const struct rpc_peer *peer);
 
 /* Errors: -ENOMEM */

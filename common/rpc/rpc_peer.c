@@ -17,6 +17,9 @@
 /* How long a peer counts as down after a failure to reach it. */
 #define DOWN_MS 1000
 
+/* How long a rejected certificate is taken for the cause of failures. */
+#define UNTRUSTED_MS 60000
+
 /* One damaged message fails all calls of its gRPC connection. */
 #define SAME_DAMAGE_MS 10
 
@@ -92,6 +95,18 @@ bool rpc_peer_is_up(const struct rpc_peer *peer)
            (since == 0 || clock_mono_ms() - since >= DOWN_MS);
 }
 
+bool rpc_peer_is_untrusted(const struct rpc_peer *peer)
+{
+    int64_t since_ms = peer->untrusted_ms;
+
+    return since_ms != 0 && clock_mono_ms() - since_ms < UNTRUSTED_MS;
+}
+
+void rpc_peer_note_untrusted(struct rpc_peer *peer)
+{
+    peer->untrusted_ms = clock_mono_ms();
+}
+
 int64_t rpc_peer_allowance_ms(const struct rpc_peer *peer)
 {
     return peer->allowance_ms;
@@ -110,6 +125,7 @@ void rpc_peer_record_status(struct rpc_peer *peer, grpc_status_code status)
                          __ATOMIC_RELAXED);
     } else if (rpc_status_is_reply(status) &&
                __atomic_load_n(&peer->down_since_ms, __ATOMIC_RELAXED) != 0) {
+        peer->untrusted_ms = 0;
         __atomic_store_n(&peer->down_since_ms, 0, __ATOMIC_RELAXED);
     }
 }

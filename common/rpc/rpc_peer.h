@@ -42,6 +42,9 @@ struct rpc_peer {
     _Atomic uint64_t n_damaged;
     _Atomic int64_t damaged_ms;
 
+    /* When its certificate was last rejected; 0: it has replied since. */
+    _Atomic int64_t untrusted_ms;
+
     _Atomic size_t n_spread;            /* calls so far */
     struct rpc_link links[RPC_N_LANES]; /* by enum rpc_lane */
 };
@@ -69,6 +72,9 @@ void rpc_peer_record_status(struct rpc_peer *peer, grpc_status_code status);
 /* Count and log a message to or from the peer that has failed its integrity
  * check. */
 void rpc_peer_note_damage(struct rpc_peer *peer);
+
+/* Record that a call has failed because of the peer's certificate. */
+void rpc_peer_note_untrusted(struct rpc_peer *peer);
 
 /* Have `watch` (borrowed) run whenever the peer gets a new symptom. */
 void rpc_peer_watch(struct rpc_peer *peer, struct rpc_timer *watch);

@@ -66,3 +66,18 @@ signal_nodes CONT 1
 wait_until 30 has_state unused "connected to the cluster" || fail "the return of the cluster is not logged"
 chmod 755 "$mnt"
 [ "$(stat -c %a "$work/unused")" = 755 ] || fail "the root's attributes stay as they were"
+
+echo "another cluster takes the addresses"
+start_secure_cluster() {
+    cluster down >/dev/null
+    rm -r "$work/cluster"
+    cluster up --tls >/dev/null
+}
+umount "$work"/{bind,unused,snapshot,outer}
+umount -l "$work/listed"
+start_secure_cluster
+cp "$identities/admin.pem" "$work/old.pem"
+attach replaced "timeout=1s,identity=$work/old.pem"
+start_secure_cluster
+wait_until 60 has_state replaced "TLS verification failed: $node belongs to another cluster" ||
+    fail "the cause is not logged: $(cat "$work/replaced.log")"
