@@ -8,8 +8,10 @@
 
 #include "common/array.h"
 #include "common/sorted.h"
+#include "common/terminal/path_print.h"
 
 #define BACKUPS_MAX 100000u
+#define ENCRYPTED   " (encrypted)"
 
 DEFINE_ORDER(by_rank, struct backup, b, manifest_rank(b->manifest.id));
 
@@ -157,6 +159,46 @@ void archive_close(struct archive *archive)
     *archive = (struct archive){ 0 };
 }
 
+void backup_print_snapshot(const struct backup *backup, FILE *file)
+{
+    path_print(backup->manifest.path, file);
+    (void)fputc('@', file);
+    path_print(backup->manifest.name, file);
+    if (backup->manifest.key_id != 0) {
+        (void)fputs(ENCRYPTED, file);
+    }
+}
+
+/* Whether `text` is what backup_print_snapshot() prints, or its PATH@NAME. */
+static bool is_listed_as(const struct backup *backup, const char *text)
+{
+    size_t length = strlen(text);
+    char *listed = NULL;
+    size_t size = 0;
+    FILE *file = open_memstream(&listed, &size);
+    bool is_equal;
+
+    if (file == NULL) {
+        return false;
+    }
+    backup_print_snapshot(backup, file);
+    is_equal = fclose(file) == 0 && strncmp(listed, text, length) == 0 &&
+               (size == length || (backup->manifest.key_id != 0 &&
+                                   strcmp(listed + length, ENCRYPTED) == 0));
+    free(listed);
+    return is_equal;
+}
+
+/* Neither an id nor the name of a snapshot has an '@'. */
+static bool is_called(const struct backup *backup, const char *name)
+{
+    if (strchr(name, '@') != NULL) {
+        return backup->manifest.origin != 0 && is_listed_as(backup, name);
+    }
+    return strcmp(name, backup->manifest.name) == 0 ||
+           strcmp(name, manifest_name(backup->manifest.id, "").text) == 0;
+}
+
 int archive_find(const struct archive *archive,
                  const char *name,
                  struct backup **ret_backup,
@@ -166,8 +208,7 @@ int archive_find(const struct archive *archive,
         struct backup *backup = &archive->backups[i];
 
         if (backup_is_finished(backup) &&
-            (name == NULL || strcmp(name, backup->manifest.name) == 0 ||
-             strcmp(name, manifest_name(backup->manifest.id, "").text) == 0)) {
+            (name == NULL || is_called(backup, name))) {
             *ret_backup = backup;
             return 0;
         }

@@ -4,6 +4,8 @@
  * Errors, described in `msg`: those of store.h */
 #pragma once
 
+#include <stdio.h>
+
 #include "proto/snapshot.pb-c.h"
 
 #include "transfer/archive/manifest.h"
@@ -63,8 +65,12 @@ void archive_close(struct archive *archive);
 /* Update the bases and chains after more backups have become complete. */
 void archive_link_chains(struct archive *archive);
 
-/* Find the newest finished backup with this snapshot's name or this id, or with
- * NULL, the newest of all. It may be damaged or unavailable. Errors: -ENOENT */
+/* Print PATH@NAME, and whether it is encrypted. The manifest must be known. */
+void backup_print_snapshot(const struct backup *backup, FILE *file);
+
+/* Find the newest finished backup with this id, this snapshot's name, or this
+ * text of backup_print_snapshot(); with NULL, the newest of all. It may be
+ * damaged or unavailable. Errors: -ENOENT */
 MUST_CHECK int archive_find(const struct archive *archive,
                             const char *name,
                             struct backup **ret_backup,

@@ -239,10 +239,8 @@ static void print_backup(const struct backup *backup,
                      snapshot_time_text(manifest->created_ms).text,
                      manifest->base.number != 0 ? "incremental" : "full",
                      size_text(manifest->size).text);
-        path_print(manifest->path, stdout);
-        (void)putchar('@');
-        path_print(manifest->name, stdout);
-        (void)puts(manifest->key_id != 0 ? " (encrypted)" : "");
+        backup_print_snapshot(backup, stdout);
+        (void)putchar('\n');
     }
     if (problem != NULL) {
         (void)printf("  %s\n", problem);

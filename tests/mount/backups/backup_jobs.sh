@@ -39,6 +39,21 @@ echo text >"$mnt/home/file"
 ln -s disk "$work/link"
 job
 
+echo "a backup is selected as it is listed"
+restore() {
+    rm -rf "$work/restored"
+    gabion receive --local "$work/restored" --from "$work/link" --key-file "$work/key" --path file --snapshot "$1"
+}
+listed=$(gabion verify --list "$work/link" | grep -o '/home@.*')
+for text in "$listed" "${listed% (encrypted)}"; do
+    restore "$text" && cmp "$work/restored" "$mnt/home/file" || fail "'$text' is not restored"
+done
+for text in "/other@${listed#*@}" /home@backup; do
+    code=0
+    restore "$text" || code=$?
+    [ $code = 1 ] || fail "the unknown snapshot '$text' gives the status $code"
+done
+
 echo "failures before a run has begun"
 mv "$work/key" "$work/away"
 reported backup /key job
