@@ -41,6 +41,11 @@ static uint32_t count_homes(const Gabion__ClusterMap *map)
     return n_assigned > n_least ? n_assigned : n_least;
 }
 
+bool map_place_has_enough(const Gabion__ClusterMap *map)
+{
+    return map_place_count_usable(map) >= count_homes(map);
+}
+
 bool map_place_is_stale(const Gabion__ClusterMap *map)
 {
     bool is_home[UINT16_MAX + 1] = { false };
@@ -57,7 +62,7 @@ bool map_place_is_stale(const Gabion__ClusterMap *map)
         is_due = is_due ||
                  map_place_is_usable(map->node[i]) != is_home[map->node[i]->id];
     }
-    return is_due && map_place_count_usable(map) >= n_assigned;
+    return is_due && map_place_has_enough(map);
 }
 
 /* List all nodes that may store blocks, for the placement. */

@@ -6,6 +6,9 @@
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
 
+/* Whether enough nodes are eligible to give each block of a stripe a home. */
+bool map_place_has_enough(const Gabion__ClusterMap *map);
+
 /* Whether the placement is out of date: an eligible node is the home of no
  * block, or an ineligible node is a home. */
 bool map_place_is_stale(const Gabion__ClusterMap *map);

@@ -311,6 +311,7 @@ void planner_nodes_add(struct planner *planner, struct rpc_request *rpc)
 struct deaths {
     const uint32_t *nodes; /* borrowed */
     size_t n;
+    bool *ret_is_rebuilt; /* other nodes can take their blocks */
 };
 
 /* planner_edit; the context is a struct deaths. Their data moves at once, or as
@@ -339,6 +340,7 @@ static int edit_dead(struct planner *planner,
         return -EALREADY;
     }
     map->version = version + 1;
+    *deaths->ret_is_rebuilt = map_place_has_enough(map);
     return rearrange(map);
 }
 
@@ -347,12 +349,14 @@ int planner_nodes_mark_dead(struct planner *planner,
                             size_t n,
                             struct errmsg *msg)
 {
-    int rc =
-        planner_change(planner, edit_dead, &(struct deaths){ nodes, n }, msg);
+    bool is_rebuilt = false;
+    const struct deaths deaths = { nodes, n, &is_rebuilt };
+    int rc = planner_change(planner, edit_dead, &deaths, msg);
 
     for (size_t i = 0; i < n && rc == 0; i++) {
-        log_warn("node declared dead, rebuilding its data on other nodes "
-                 "node=%" PRIu32,
+        log_warn("node declared dead, %s node=%" PRIu32,
+                 is_rebuilt ? "rebuilding its data on other nodes"
+                            : "its data is rebuilt once there are enough nodes",
                  nodes[i]);
     }
     return rc;
@@ -703,7 +707,7 @@ void planner_nodes_reclaim(struct planner *planner, struct rpc_request *rpc)
 
     if (rc == 0) {
         planner->recovery.is_reclaimed[request->group] = true;
-        log_warn("shard recovered manually, discarding its other replicas "
+        log_info("shard continues from one replica, which replaces the others "
                  "shard=%" PRIu32 " node=%" PRIu32,
                  request->group, request->node);
     }

@@ -49,6 +49,8 @@ expect_error 'cannot do without' gabion disk detach b
 s3 photos/waiting -T "$work/cat" --retry 5 || fail "the server does not continue by itself"
 gabion disk detach a | contains 'All data has one copy' || fail "the command fails after the server has done the same"
 add_note only-on-b
+must_log 'node declared dead, its data is rebuilt once there are enough nodes node=1'
+! is_logged 'manually|discarding|rebuilding its data' || fail "the log has a false alarm"
 status_has "gabion disk replace $PWD/a" || fail "no advice after the detachment"
 wait_until 120 status_has 'no further node may fail' || fail "status doubts that the data is available"
 check_files
