@@ -11,6 +11,7 @@
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "common/log.h"
+#include "common/rpc_address.h"
 #include "common/terminal/path_print.h"
 #include "ctl/cluster/create.h"
 #include "ctl/setup/setup_identity.h"
@@ -142,6 +143,20 @@ static int register_client(struct rpc_client *rpc,
     return rc;
 }
 
+static void warn_of_loopback(const struct cluster_map *map, FILE *notices)
+{
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (!rpc_address_is_loopback(map->nodes[i].address)) {
+            return;
+        }
+    }
+    (void)fputs(
+        "gabion: warning: the cluster listens only on loopback, so this "
+        "file works only on this machine. For another one, start gabion "
+        "server with --address, and then run gabion client renew\n",
+        notices);
+}
+
 /* The identity file is written first, so that an interruption cannot leave a
  * client without one. */
 int client_add(struct rpc_client *rpc,
@@ -175,6 +190,8 @@ int client_add(struct rpc_client *rpc,
     rc = rc != 0 ? rc : register_client(rpc, map, client, &role, &place, msg);
     if (rc != 0) {
         (void)unlink(client->file);
+    } else if (client->notices != NULL) {
+        warn_of_loopback(map, client->notices);
     }
     return rc;
 }
@@ -215,9 +232,13 @@ int client_renew(const struct tree_call *call, struct errmsg *msg)
     role.id = client->id;
     (void)snprintf(role.name, sizeof role.name, "%s", name);
     rc = create_identity(call->authority, &role, call->operands[1], msg);
-    return rc != 0
-               ? rc
-               : setup_identity_add_hosts(call->operands[1], call->map, msg);
+    if (rc == 0) {
+        rc = setup_identity_add_hosts(call->operands[1], call->map, msg);
+    }
+    if (rc == 0) {
+        warn_of_loopback(call->map, stderr);
+    }
+    return rc;
 }
 
 /* ------------------------------------------------------------------- limits */

@@ -61,6 +61,7 @@ cmp "$work/cat" "$mnt/buckets/photos/cat"
 [ "$(stat -c %u "$mnt")" = 65534 ] || fail "the filesystem does not belong to the user"
 fusermount3 -u "$mnt"
 
+gabion client add laptop "$work/early.pem" 2>&1 | contains 'only on loopback' || fail "no warning of loopback"
 expect_error "belongs to S3 user 'admin'" gabion s3 user add ann --import
 GABION_S3_ACCESS_KEY=ann gabion s3 user add ann --import >/dev/null
 GABION_S3_ACCESS_KEY=ann s3 letters -X PUT
@@ -110,6 +111,8 @@ umount b
 # The dashboard has the port that the new node would get.
 start a b c --replace a --add d --address 192.0.2.1 --dashboard 127.0.0.1:7703
 expect_error 'does not exist' gabion s3 user show admin
+[ -z "$(gabion client renew laptop "$work/late.pem" 2>&1 >/dev/null)" ] || fail "a warning although the server has an address"
+grep -q '^Cluster: 192.0.2.1' "$work/late.pem" || fail "the renewed identity lacks the address"
 token=$(gabion node add 192.0.2.2:7800 | grep -oP 'node join \K\S+')
 mkdir e "$work/host2"
 gabion node join "$token" 192.0.2.1 --dir "$work/host2" --data e >/dev/null
