@@ -138,6 +138,18 @@ gabion2 receive /buckets --from "$work/stored" >/dev/null
 b=$(cluster2 s3 | sed -n 's/.*URL=//p')
 reader=$former has_identities "$b"
 
+echo "it continues those backups, and its own secret is enough to restore them"
+gabion2 send /buckets --to "$work/stored" --adopt | contains incremental || fail "the backups are not continued"
+gabion2 s3 user secret >"$work/latest"
+cluster2 down
+rm -rf "$work/cluster2"
+cluster2 init --nodes 1 --shards 1 >/dev/null
+up_and_mount2
+said=$(GABION_S3_SECRETS=$work/latest gabion2 receive /buckets --from "$work/stored" 2>&1) || fail "$said"
+has_user gabion2 ann && [[ $said != *"not copied"* ]] || fail "the restore said: $said"
+said=$(gabion2 receive /again --from "$work/stored" 2>&1) || fail "$said"
+[ "$(grep -c "users are not copied" <<<"$said")" = 1 ] || fail "without that secret, the restore said: $said"
+
 echo "a backup of the metadata has them"
 gabion backup "$work/backup" >/dev/null
 cluster down

@@ -79,6 +79,7 @@ static bool parse_secret(char *line,
 /* Errors, described in `msg`: -ENOKEY none is given for this cluster; -EINVAL;
  * those of text_file_read() */
 static int find_secret(uint64_t cluster,
+                       bool warns,
                        struct access_key_master *ret_master,
                        struct errmsg *msg)
 {
@@ -113,7 +114,7 @@ static int find_secret(uint64_t cluster,
         }
     }
     text_file_close(&file);
-    if (rc == -ENOKEY) {
+    if (rc == -ENOKEY && warns) {
         (void)fprintf(stderr,
                       "gabion: warning: the S3 users are not copied: %s has no "
                       "secret of the cluster %s\n",
@@ -450,6 +451,7 @@ static int copy_users(struct copying *copying, const Gabion__Carried *carried)
 
 int carry_identities_apply(struct tree_call *call,
                            const Gabion__Carried *carried,
+                           bool is_intermediate,
                            struct errmsg *msg)
 {
     struct copying copying = { .call = call,
@@ -462,7 +464,8 @@ int carry_identities_apply(struct tree_call *call,
         copying.all->n_user > MAP_CLIENTS_MAX) {
         return 0;
     }
-    rc = find_secret(copying.all->cluster, &copying.theirs, msg);
+    rc = find_secret(copying.all->cluster, !is_intermediate, &copying.theirs,
+                     msg);
     if (rc == -ENOKEY && is_failback(&copying)) {
         (void)fputs("gabion: warning: S3 users and keys that were removed at "
                     "the sender stay valid here: add its secret to " VARIABLE

@@ -17,10 +17,12 @@ Gabion__CarriedIdentities *carry_identities_read(const struct cluster_map *map,
  * whose copies the sender has removed. Call it before carry_users_apply(),
  * because a removal drops the aliases of the user's name. A user that cannot
  * be copied gets a warning. `call->map` must be a reference of the caller's
- * own, and may be replaced.
+ * own, and may be replaced. A stream that `is_intermediate` gets no warning of
+ * a missing secret, because the last one of its chain has all users again.
  *
  * Errors, described in `msg`: -EINVAL the file of secrets is invalid; those of
  * text_file_read(), s3_master_prepare() and to_planner() */
 MUST_CHECK int carry_identities_apply(struct tree_call *call,
                                       const Gabion__Carried *carried,
+                                      bool is_intermediate,
                                       struct errmsg *msg);

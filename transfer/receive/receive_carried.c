@@ -56,7 +56,8 @@ int receive_root_carried(const struct receiver *receiver,
             "level %u: they follow once this cluster is upgraded\n",
             FEATURE_LEVEL_CARRYING);
     } else if (rc == 0) {
-        rc = carry_identities_apply(&call, carried, &why);
+        rc = carry_identities_apply(&call, carried, config->is_intermediate,
+                                    &why);
         rc = rc != 0 ? rc : carry_users_apply(&call, carried, &why);
     }
     if (rc != 0) {
