@@ -15,24 +15,47 @@
 
 #define SEEDS_MAX 3u /* in the printed mount command */
 
-/* Returns whether two of the directories share a disk. */
+static bool share_disk(const struct server_disk *a, const struct server_disk *b)
+{
+    return a->lock >= 0 && b->lock >= 0 &&
+           host_mounts_share_disk(a->path, b->path);
+}
+
+/* Name all directories on the disk of `first`, unless it is alone there or an
+ * earlier one is among them. Returns whether it has. */
+static bool warn_of_group(const struct server_disks *disks, size_t first)
+{
+    const char *last = NULL;
+
+    for (size_t i = 0; i < disks->n; i++) {
+        if (i == first || !share_disk(&disks->list[first], &disks->list[i])) {
+            continue;
+        }
+        if (i < first) {
+            return false;
+        }
+        if (last == NULL) {
+            (void)printf("warning:  %s", disks->list[first].path);
+        } else {
+            (void)printf(", %s", last);
+        }
+        last = disks->list[i].path;
+    }
+    if (last != NULL) {
+        (void)printf(" and %s share one disk, so they fail together\n", last);
+    }
+    return last != NULL;
+}
+
+/* Returns whether any of the directories share a disk. */
 static bool warn_of_sharing(const struct server_disks *disks)
 {
-    for (size_t i = 0; i < disks->n; i++) {
-        for (size_t j = 0; j < i; j++) {
-            const struct server_disk *a = &disks->list[j];
-            const struct server_disk *b = &disks->list[i];
+    bool is_shared = false;
 
-            if (a->lock >= 0 && b->lock >= 0 &&
-                host_mounts_share_disk(a->path, b->path)) {
-                (void)printf("warning:  %s and %s share one disk, so they fail "
-                             "together\n",
-                             a->path, b->path);
-                return true;
-            }
-        }
+    for (size_t i = 0; i < disks->n; i++) {
+        is_shared |= warn_of_group(disks, i);
     }
-    return false;
+    return is_shared;
 }
 
 /* The number of disks that may be lost. */

@@ -38,7 +38,7 @@ refuses 'was interrupted' a b
 GABION_S3_CREATE_BUCKETS=first,second start a b c --notify "$work/missing --to ann"
 must_log "notifications will fail: cannot run $work/missing: No such file"
 must_log 'Created a NEW, EMPTY cluster'
-must_log 'share one disk'
+must_log '/a, .*/b and .*/c share one disk'
 must_log 'policy ec:2\+1. gives 100 % more space'
 ! is_logged '^survives' || fail "one disk is said to survive a failure"
 refuses 'in use by another gabion server' c
@@ -110,6 +110,7 @@ refuses 'is left out' b
 umount b
 # The dashboard has the port that the new node would get.
 start a b c --replace a --add d --address 192.0.2.1 --dashboard 127.0.0.1:7703
+must_log ', .*, .* and .*/d share one disk'
 expect_error 'does not exist' gabion s3 user show admin
 [ -z "$(gabion client renew laptop "$work/late.pem" 2>&1 >/dev/null)" ] || fail "a warning although the server has an address"
 grep -q '^Cluster: 192.0.2.1' "$work/late.pem" || fail "the renewed identity lacks the address"
