@@ -140,6 +140,41 @@ static void warn_of_spared(const struct archive_send_result *result)
     }
 }
 
+static bool has_job(const struct command_run *run, const char *path)
+{
+    Gabion__ListSnapshotsReply *list = NULL;
+    struct errmsg ignored;
+    bool is_found = false;
+
+    if (snapshot_client_list(&run->cluster, true, &list, &ignored) != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < list->n_backup; i++) {
+        is_found |= strcmp(list->backup[i]->path, path) == 0;
+    }
+    snapshot_list_free(list);
+    return is_found;
+}
+
+/* Whether an operand of the form PATH@NAME is a directory, and no snapshot. One
+ * that has vanished still counts while it has a job, which must report that. */
+static bool names_directory(const struct command_run *run, const char *operand)
+{
+    struct command_version version = { 0 };
+    struct command_run quiet = *run;
+    struct tree_path whole = { .ino = 0 };
+    struct errmsg ignored;
+    int rc = tree_path_resolve(run->cluster.rpc, run->cluster.map, operand,
+                               &whole, &ignored);
+
+    if (rc != 0 && !has_job(run, whole.path)) {
+        return false;
+    }
+    quiet.msg = &ignored;
+    rc = command_find_version(&quiet, operand, &version);
+    return rc == -ENOENT || rc == -ENOTDIR || rc == -EINVAL;
+}
+
 /* The directory need not exist. */
 static int read_operand(struct backup_run *work)
 {
@@ -149,7 +184,10 @@ static int read_operand(struct backup_run *work)
     char *path;
     int rc;
 
-    work->name = at != NULL && strchr(at, '/') == NULL ? at + 1 : NULL;
+    if (at != NULL && strchr(at, '/') == NULL &&
+        !names_directory(run, operand)) {
+        work->name = at + 1;
+    }
     path = work->name != NULL ? strndup(operand, (size_t)(at - operand))
                               : strdup(operand);
     if (path == NULL) {

@@ -122,6 +122,23 @@ status_shows '[j["location"].endswith("/backup") for j in s["backups"] if j["in_
 gabion notify cat --test | contains "/backup are stored in this cluster" || fail "notifications lack the warning"
 gabion send /home --to "$work/inside/backup" --forget
 
+echo "a directory with an @ in its name"
+mail() {
+    gabion send /mail/ann@example.org --to "$work/$1" "${@:2}"
+}
+mkdir -p "$mnt"/mail/ann{,@example.org}
+mail whole
+gabion verify --list "$work/whole" | contains ' /mail/ann@example.org@backup-' || fail "the directory is not stored"
+gabion snapshot create /mail/ann example.org
+mail split
+gabion verify --list "$work/split" | contains ' /mail/ann@example.org$' || fail "the snapshot is not stored"
+mail split --forget
+gabion snapshot delete /mail/ann@example.org
+rmdir "$mnt/mail/ann@example.org"
+expect_error "/mail/ann@example.org does not exist" mail whole
+mail whole --forget
+expect_error "/mail/ann has no snapshot" mail whole
+
 echo "a disk that is not mounted"
 mkdir "$work/usb"
 echo "LABEL=usb $work/usb ext4 nofail" >"$work/fstab"
