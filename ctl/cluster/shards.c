@@ -464,8 +464,6 @@ static const char help[] =
     "\n"
     "Metadata is divided into 1024 slots, each served by one shard. Slots move while\n"
     "the cluster is in use, and the moves go on if this command or a node is stopped.\n"
-    "Mounts of release 0.1 must be unmounted meanwhile. That release needs at\n"
-    "most 64 shards with one range of slots each; grow and rebalance create ranges.\n"
     "\n"
     "The cluster also moves the slots of an overloaded shard on its own, unless the\n"
     "setting manual_shards is on. After move or cancel, it leaves all slots in place\n"

@@ -477,7 +477,7 @@ static const char help[] =
     "  default   the cluster's policy: see gabion config\n"
     "\n"
     "Append \",zstd\" to compress file contents. Data that does not compress is\n"
-    "stored as it is. Mounts of release 0.1 cannot read compressed files.\n"
+    "stored as it is.\n"
     "Append \",encrypted\" to encrypt file contents at rest. File names are not\n"
     "encrypted. Each node needs the key file, which is `keys` in storaged.conf.\n"
     "Append \",hdd\", \",ssd\" or \",nvme\" to use only that class of disks.\n"

@@ -60,6 +60,8 @@ START_TEST(each_command_has_help_and_one_function)
         group->print_help(file);
     }
     ck_assert_int_eq(fclose(file), 0);
+    ck_assert_msg(strstr(page, "release 0.") == NULL,
+                  "%s: old releases belong in docs/upgrading.md", group->name);
     if (command == NULL || group->command.run != NULL) {
         check_command(&group->command, page);
     }
