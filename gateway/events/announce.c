@@ -19,8 +19,6 @@
 #define COMMIT_DELAY_NS (300 * NS_PER_S)
 #define CLOCK_ERROR_NS  (CLOCK_WRONG_MS * (NS_PER_S / MS_PER_S))
 
-#define READ_MS 20
-
 struct scan {
     struct delivery *delivery; /* borrowed, like the paths */
     uint64_t directory;
@@ -235,84 +233,6 @@ int announce_tree(struct delivery *delivery,
     return is_watched(delivery, old_path) || is_watched(delivery, path)
                ? run_scan(&scan)
                : 0;
-}
-
-/* A second feed, of a directory that the delivery's own no longer covers. */
-struct departure {
-    struct delivery *delivery; /* borrowed, like the next two */
-    const char *old_path;
-    Gabion__S3__NotificationStart *end;
-    struct feed *feed; /* owned */
-};
-
-static int on_departure(void *context, const struct feed_event *change)
-{
-    const struct departure *departure = context;
-    const char *path =
-        change->kind == FEED_MOVE ? change->from.path : change->at.path;
-    const bool is_moved = change->kind == FEED_MOVE || change->is_moved;
-    struct arena arena = { 0 };
-    int rc = 0;
-
-    if (change->kind == FEED_GAP) {
-        delivery_note_gap(departure->delivery, DELIVERY_FEED_GAP);
-    }
-    if ((change->kind != FEED_MOVE && change->kind != FEED_DELETE) ||
-        (path[0] == '\0' && is_moved) ||
-        !feed_is_before(departure->feed, change, departure->end->cursor)) {
-        return 0;
-    }
-    path = path[0] != '\0'
-               ? arena_printf(&arena, "%s/%s", departure->old_path, path)
-               : departure->old_path;
-    if (S_ISREG(change->type)) {
-        rc = announce_deletion(departure->delivery, path);
-    } else if (S_ISDIR(change->type) && is_moved) {
-        delivery_note_gap(departure->delivery,
-                          "a part of a moved directory was moved again");
-        rc = announce_tree(departure->delivery, change->ino, path, NULL);
-    } else if (S_ISDIR(change->type)) { /* it may have been a folder */
-        rc = announce_deletion(departure->delivery,
-                               arena_printf(&arena, "%s/", path));
-    }
-    arena_close(&arena);
-    return rc;
-}
-
-int announce_departed(struct delivery *delivery,
-                      uint64_t directory,
-                      const char *old_path)
-{
-    const struct courier *courier = delivery->courier;
-    struct departure departure = { .delivery = delivery, .old_path = old_path };
-    struct arena arena = { 0 };
-    char *cursor;
-    int rc;
-
-    if (!is_watched(delivery, old_path)) {
-        return 0;
-    }
-    cursor = feed_cursor(delivery->feed);
-    rc = cursor != NULL ? progress_find_start(&arena, courier->store,
-                                              courier->webhook, &departure.end)
-                        : -ENOMEM;
-    if (rc == 0) {
-        const struct feed_config config = { .root = directory,
-                                            .cursor = cursor };
-        struct errmsg msg;
-
-        rc = fs_open_feed(courier->store->client, &config, &departure.feed,
-                          &msg);
-    }
-    while (rc == 0 && !feed_has_passed(departure.feed, departure.end->cursor)) {
-        rc = feed_read(departure.feed, clock_mono_ms() + READ_MS, on_departure,
-                       &departure);
-        rc = rc != 0 ? rc : delivery_check(delivery);
-    }
-    feed_close(departure.feed);
-    free(cursor);
-    arena_close(&arena);
-    return rc;
 }
 
 static int scan_bucket(struct delivery *delivery, const char *name)

@@ -35,13 +35,6 @@ MUST_CHECK int announce_tree(struct delivery *delivery,
                              const char *old_path,
                              const char *path);
 
-/* After announce_tree() for a directory that the change has moved out of the
- * buckets, or that was a bucket: report the keys that have left it since then
- * as deleted too. */
-MUST_CHECK int announce_departed(struct delivery *delivery,
-                                 uint64_t directory,
-                                 const char *old_path);
-
 /* Make up for a gap: report the current objects of all subscribers that have
  * changed or moved since about `delivery->complete_ns`. */
 MUST_CHECK int announce_changed(struct delivery *delivery);

@@ -14,6 +14,7 @@
 #include "gateway/events/event_rules.h"
 #include "gateway/protocol/date.h"
 #include "gateway/store/key.h"
+#include "gateway/store/tree.h"
 
 #define SAVE_PERIOD_MS 1000
 
@@ -53,6 +54,7 @@ static int open_feed(struct delivery *delivery, const char *cursor)
         .cursor = cursor,
         .keep_s = (uint32_t)(delivery->courier->webhook->keep_ms / MS_PER_S),
         .awaits_transactions = true,
+        .wants_internal = true,
         .is_wanted = count_change,
         .context = delivery,
     };
@@ -308,6 +310,23 @@ struct s3_request delivery_request(const struct delivery *delivery,
                                 .region = delivery->courier->region,
                                 .users = delivery->courier->users,
                                 .store = delivery->courier->store };
+}
+
+int delivery_look_up(const struct delivery *delivery,
+                     struct arena *arena,
+                     const char *path,
+                     struct fs_info *ret_info)
+{
+    const struct store *store = delivery->courier->store;
+    struct tree tree = { .client = store->client };
+    int rc = store_find_root(store, &tree.root);
+
+    *ret_info = (struct fs_info){ 0 };
+    if (rc == 0) {
+        rc = tree_lookup(tree, path, ret_info);
+    }
+    annotation_adopt(arena, ret_info);
+    return rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
 }
 
 const struct bucket *delivery_find_bucket(const struct delivery *delivery,

@@ -94,6 +94,12 @@ void delivery_note_gap(struct delivery *delivery, const char *cause);
 struct s3_request delivery_request(const struct delivery *delivery,
                                    struct arena *arena);
 
+/* Get the inode that is at a path now. Without one, the result is zeroed. */
+MUST_CHECK int delivery_look_up(const struct delivery *delivery,
+                                struct arena *arena,
+                                const char *path,
+                                struct fs_info *ret_info);
+
 /* Return the bucket of "BUCKET[/...]" if it was a subscriber at the time of the
  * change, or else NULL. It is valid until the next check or message. */
 const struct bucket *delivery_find_bucket(const struct delivery *delivery,

@@ -4,6 +4,7 @@ gateway_sources += files(
   'courier.c',
   'delivery.c',
   'event_rules.c',
+  'former_keys.c',
   'former_rules.c',
   'message.c',
   'open_changes.c',

@@ -9,7 +9,8 @@
 
 static bool is_certain_write(const Gabion__S3__OpenChange *change)
 {
-    return change->kind == OPEN_WRITE && !change->is_provisional;
+    return change->kind == OPEN_WRITE && !change->is_provisional &&
+           !change->is_vacant;
 }
 
 void open_changes_init(struct open_changes *set)
@@ -23,7 +24,7 @@ void open_changes_close(struct open_changes *set)
     HASH_TABLE_FOR_EACH (link, &set->table) {
         open_changes_remove(set, HASH_ENTRY(link, struct open_change, link));
     }
-    assert(set->size == 0);
+    assert(set->size == 0 && set->n_vacant == 0);
     hash_table_close(&set->table);
     hash_table_close(&set->writes);
 }
@@ -44,11 +45,12 @@ int open_changes_add(struct open_changes *set,
         free(copy);
         return -ENOMEM;
     }
-    open_changes_remove(
-        set, open_changes_find(set, change->kind, change->path, change->ino));
     copy->added_ms = clock_mono_ms();
     if (change->kind == OPEN_MOVE) {
         set->moved_ms = copy->added_ms;
+    } else {
+        open_changes_remove(set, open_changes_find(set, change->kind,
+                                                   change->path, change->ino));
     }
     hash_table_insert(
         &set->table, &copy->link,
@@ -62,7 +64,16 @@ int open_changes_add(struct open_changes *set,
         TAILQ_INSERT_TAIL(&set->by_age, copy, by_age);
     }
     set->size += size;
+    set->n_vacant += change->is_vacant;
     return 0;
+}
+
+static bool is_at(const Gabion__S3__OpenChange *change,
+                  Gabion__S3__OpenChange__Kind kind,
+                  ProtobufCBinaryData path)
+{
+    return change->kind == kind && change->path.len == path.len &&
+           memcmp(change->path.data, path.data, path.len) == 0;
 }
 
 struct open_change *open_changes_find(const struct open_changes *set,
@@ -76,9 +87,42 @@ struct open_change *open_changes_find(const struct open_changes *set,
         struct open_change *found = HASH_ENTRY(link, struct open_change, link);
         const Gabion__S3__OpenChange *stored = found->stored;
 
-        if (stored->kind == kind && (ino == 0 || stored->ino == ino) &&
-            stored->path.len == path.len &&
-            memcmp(stored->path.data, path.data, path.len) == 0) {
+        if (is_at(stored, kind, path) && (ino == 0 || stored->ino == ino)) {
+            return found;
+        }
+    }
+    return NULL;
+}
+
+struct open_change *open_changes_find_move(const struct open_changes *set,
+                                           ProtobufCBinaryData path,
+                                           int64_t before_ns)
+{
+    uint64_t hash = hash_buffer(OPEN_MOVE, path.data, path.len);
+    struct open_change *latest = NULL;
+
+    HASH_TABLE_FOR_EACH_MATCH (link, &set->table, hash) {
+        struct open_change *found = HASH_ENTRY(link, struct open_change, link);
+        const Gabion__S3__OpenChange *stored = found->stored;
+
+        if (is_at(stored, OPEN_MOVE, path) && stored->time_ns < before_ns &&
+            (latest == NULL || stored->time_ns > latest->stored->time_ns)) {
+            latest = found;
+        }
+    }
+    return latest;
+}
+
+struct open_change *open_changes_find_vacancy(const struct open_changes *set,
+                                              ProtobufCBinaryData path)
+{
+    uint64_t hash = hash_buffer(OPEN_WRITE, path.data, path.len);
+
+    HASH_TABLE_FOR_EACH_MATCH (link, &set->table, hash) {
+        struct open_change *found = HASH_ENTRY(link, struct open_change, link);
+
+        if (found->stored->is_vacant &&
+            is_at(found->stored, OPEN_WRITE, path)) {
             return found;
         }
     }
@@ -99,6 +143,7 @@ void open_changes_remove(struct open_changes *set, struct open_change *change)
 
         assert(size <= set->size);
         set->size -= size;
+        set->n_vacant -= change->stored->is_vacant;
         hash_table_remove(&set->table, &change->link);
         if (is_certain_write(change->stored)) {
             hash_table_remove(&set->writes, &change->by_inode);
@@ -108,6 +153,24 @@ void open_changes_remove(struct open_changes *set, struct open_change *change)
         gabion__s3__open_change__free_unpacked(change->stored, NULL);
         free(change);
     }
+}
+
+void open_changes_remove_vacancies(struct open_changes *set)
+{
+    HASH_TABLE_FOR_EACH (link, &set->table) {
+        struct open_change *change = HASH_ENTRY(link, struct open_change, link);
+
+        open_changes_remove(set, change->stored->is_vacant ? change : NULL);
+    }
+    assert(set->n_vacant == 0);
+}
+
+void open_changes_renew(struct open_changes *set, struct open_change *change)
+{
+    assert(!change->stored->is_provisional);
+    change->added_ms = clock_mono_ms();
+    TAILQ_REMOVE(&set->by_age, change, by_age);
+    TAILQ_INSERT_TAIL(&set->by_age, change, by_age);
 }
 
 void open_changes_list(const struct open_changes *set,

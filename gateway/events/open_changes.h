@@ -28,14 +28,15 @@ struct open_changes {
     struct hash_table writes;         /* those by their inodes */
     TAILQ_HEAD(, open_change) by_age; /* provisional, then oldest first */
     size_t size;                      /* of all, encoded */
-    int64_t moved_ms;                 /* when the last OPEN_MOVE was added */
+    size_t n_vacant;
+    int64_t moved_ms; /* when the last OPEN_MOVE was added */
 };
 
 void open_changes_init(struct open_changes *set);
 void open_changes_close(struct open_changes *set);
 
-/* Add a copy as the newest change. It replaces the one with the same kind, path
- * and inode. Errors: -ENOMEM */
+/* Add a copy as the newest change. Except for a move, it replaces the one with
+ * the same kind, path and inode. Errors: -ENOMEM */
 MUST_CHECK int open_changes_add(struct open_changes *set,
                                 const Gabion__S3__OpenChange *change);
 
@@ -46,12 +47,25 @@ struct open_change *open_changes_find(const struct open_changes *set,
                                       ProtobufCBinaryData path,
                                       uint64_t ino);
 
+/* Find the last OPEN_MOVE to a path that was read before a time, or NULL. */
+struct open_change *open_changes_find_move(const struct open_changes *set,
+                                           ProtobufCBinaryData path,
+                                           int64_t before_ns);
+
+/* Find the OPEN_WRITE of a vacant path, or return NULL. */
+struct open_change *open_changes_find_vacancy(const struct open_changes *set,
+                                              ProtobufCBinaryData path);
+
 /* Find a certain OPEN_WRITE of an inode under any path, or return NULL. */
 struct open_change *open_changes_find_write(const struct open_changes *set,
                                             uint64_t ino);
 
 /* Remove and free a change. NULL is allowed. */
 void open_changes_remove(struct open_changes *set, struct open_change *change);
+void open_changes_remove_vacancies(struct open_changes *set);
+
+/* Make a change the newest. */
+void open_changes_renew(struct open_changes *set, struct open_change *change);
 
 /* Set `progress->open`, which borrows the changes. */
 void open_changes_list(const struct open_changes *set,

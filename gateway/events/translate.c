@@ -2,18 +2,16 @@
 
 #include <assert.h>
 #include <string.h>
-#include <sys/param.h>
 
-#include "common/clock.h"
 #include "proto/wire.h"
 
 #include "gateway/events/announce.h"
+#include "gateway/events/former_keys.h"
 #include "gateway/http/text.h"
 #include "gateway/store/history.h"
 #include "gateway/store/history_name.h"
 #include "gateway/store/intent.h"
 #include "gateway/store/key.h"
-#include "gateway/store/tree.h"
 
 #define MARKER_SEARCH_MAX 4u /* entries of a key's history */
 
@@ -34,23 +32,6 @@ struct step {
 };
 
 /* ------------------------------------------------------------------ basics */
-
-/* Get the inode that is at a path now. If there is none, the result is zeroed.
- */
-static int look_up(struct step *step,
-                   const char *path,
-                   struct fs_info *ret_info)
-{
-    struct tree tree = { .client = step->store->client };
-    int rc = store_find_root(step->store, &tree.root);
-
-    *ret_info = (struct fs_info){ 0 };
-    if (rc == 0) {
-        rc = tree_lookup(tree, path, ret_info);
-    }
-    annotation_adopt(&step->arena, ret_info);
-    return rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
-}
 
 /* Get the changed file as it was published, or else as it is now.
  * Errors: -ENOENT it is gone */
@@ -298,7 +279,7 @@ static int send_folder(struct step *step, const char *path, bool is_certain)
 {
     struct object object;
     struct fs_info info;
-    int rc = look_up(step, path, &info);
+    int rc = delivery_look_up(step->delivery, &step->arena, path, &info);
 
     if (rc == 0 && object_describe(&info, &object) == OBJECT_FOLDER) {
         return announce_object(step->delivery, path, &info);
@@ -443,93 +424,10 @@ static int on_complete(struct step *step)
     return end_writes(step, rc);
 }
 
-/* The way back through the moves of the directories above a changed inode. */
-struct trace {
-    const char *path;  /* in the step's arena */
-    int64_t change_ns; /* since when scans have missed the inode at that path */
-    int64_t read_ns;   /* only moves that were read before this are left */
-};
-
-/* Whether the scan of a moved directory may have come after the change. The two
- * times are of different clocks, so a close call is left to the horizon. */
-static bool may_have_missed(const struct step *step,
-                            const struct open_change *move,
-                            int64_t change_ns)
-{
-    const struct delivery *delivery = step->delivery;
-    const int64_t scanned_ns = move->stored->time_ns;
-
-    assert(move->stored->kind == OPEN_MOVE);
-    if (scanned_ns >= change_ns || scanned_ns < change_ns - CLOCKS_APART_NS) {
-        return scanned_ns >= change_ns;
-    }
-    if (delivery->horizon != NULL && move->added_ms < delivery->horizon_ms &&
-        !feed_is_before(delivery->feed, step->change, delivery->horizon)) {
-        return false;
-    }
-    return move->added_ms >= delivery->settled_ms;
-}
-
-/* Undo the latest move of a directory above the path whose scan came after the
- * change. Returns whether there is one. */
-static bool trace_back(struct step *step, struct trace *trace)
-{
-    const Gabion__S3__OpenChange *latest = NULL;
-    const char *path = trace->path;
-
-    for (const char *slash = strchr(path, '/'); slash != NULL;
-         slash = strchr(slash + 1, '/')) {
-        const struct open_change *found =
-            open_changes_find(&step->delivery->open, OPEN_MOVE,
-                              wire_bytes(path, (size_t)(slash - path)), 0);
-        const Gabion__S3__OpenChange *move =
-            found != NULL ? found->stored : NULL;
-
-        if (move != NULL && move->time_ns < trace->read_ns &&
-            may_have_missed(step, found, trace->change_ns) &&
-            (latest == NULL || move->time_ns > latest->time_ns)) {
-            latest = move;
-        }
-    }
-    if (latest == NULL) {
-        return false;
-    }
-    trace->path = arena_printf(
-        &step->arena, "%.*s%s", (int)latest->old_path.len,
-        (const char *)latest->old_path.data, path + latest->path.len);
-    trace->change_ns =
-        latest->moved_ns != 0
-            ? MIN(trace->change_ns, latest->moved_ns - CLOCKS_APART_NS)
-            : trace->change_ns;
-    trace->read_ns = latest->time_ns;
-    return true;
-}
-
-/* The scan of a moved directory misses what has left it since the move. Report
- * the deletion of the keys that the changed inode had before such moves. */
-static int send_former_keys(struct step *step, const char *path)
-{
-    struct trace trace = { path, step->change->time_ns, INT64_MAX };
-    int rc = 0;
-
-    while (rc == 0 && trace_back(step, &trace)) {
-        struct fs_info info;
-
-        rc = look_up(step, trace.path, &info);
-        if (rc == 0 && info.ino == 0) {
-            rc = S_ISDIR(step->change->type)
-                     ? announce_tree(step->delivery, step->change->ino,
-                                     trace.path, NULL)
-                     : announce_deletion(step->delivery, trace.path);
-        }
-    }
-    return rc;
-}
-
 static int on_removed(struct step *step, const char *path, uint64_t ino)
 {
     struct open_change *marker = find_open(step, OPEN_MARKER, path, ino);
-    int rc = send_former_keys(step, path);
+    int rc = former_keys_send(step->delivery, path);
     const struct bucket *bucket = delivery_find_key(step->delivery, path);
 
     if (rc != 0 || bucket == NULL) {
@@ -629,8 +527,7 @@ static int on_moved_directory(struct step *step,
                               const char *path)
 {
     struct delivery *delivery = step->delivery;
-    Gabion__S3__OpenChange open;
-    int rc = old_path != NULL ? send_former_keys(step, old_path) : 0;
+    int rc = old_path != NULL ? former_keys_send(delivery, old_path) : 0;
 
     assert(S_ISDIR(step->change->type) && (old_path != NULL || path != NULL));
     if (rc == 0 && is_bucket(old_path) && is_bucket(path)) {
@@ -639,19 +536,18 @@ static int on_moved_directory(struct step *step,
     if (rc == 0) {
         rc = announce_tree(delivery, step->change->ino, old_path, path);
     }
-    /* The rules for a bucket's former keys end with this change. */
-    if (rc == 0 && (path == NULL || is_bucket(old_path))) {
-        rc = announce_departed(delivery, step->change->ino, old_path);
-    }
-    if (rc != 0 || old_path == NULL || path == NULL ||
+    if (rc != 0 || old_path == NULL ||
         delivery_find_bucket(delivery, old_path) == NULL) {
         return rc;
     }
-    open = new_open(step, OPEN_MOVE, path);
-    open.old_path = wire_text(old_path);
-    open.moved_ns = open.time_ns;
-    open.time_ns = clock_real_ns();
-    return open_changes_add(&delivery->open, &open);
+    rc = former_keys_send_vacant(delivery, old_path);
+    /* The rules for a bucket's former keys end with this change. */
+    if (rc == 0 && (path == NULL || is_bucket(old_path))) {
+        rc = former_keys_send_departed(delivery, old_path);
+    }
+    return rc != 0 || path == NULL
+               ? rc
+               : former_keys_note_move(delivery, old_path, path);
 }
 
 /* If the path is that of a bucket, which `old_ino` has left, read it again. */
@@ -703,6 +599,14 @@ static int on_change(struct step *step)
     const char *key = subscribers_key(change->at.path);
     int rc = 0;
 
+    if (change->is_internal) {
+        return change->kind == FEED_DELETE && S_ISREG(change->type)
+                   ? former_keys_note_vacancy(step->delivery)
+                   : 0;
+    }
+    if (change->kind == FEED_CREATE || change->kind == FEED_MOVE) {
+        former_keys_end_vacancy(step->delivery);
+    }
     if (text_starts_with(key, INTENT_KEY) && S_ISDIR(change->type) &&
         delivery_find_bucket(step->delivery, change->at.path) != NULL) {
         return on_intent(step, key + strlen(INTENT_KEY));
@@ -747,6 +651,10 @@ static int on_overdue(struct step *step, const Gabion__S3__OpenChange *open)
     struct fs_info info;
     int rc;
 
+    if (open->is_vacant) {
+        delivery_note_gap(step->delivery,
+                          "a command replaces too many files at once");
+    }
     if (open->kind == OPEN_MOVE || open->is_of_command ||
         (open->kind == OPEN_MARKER && !has_marker(open)) ||
         delivery_find_key(step->delivery, path) == NULL) {
@@ -755,7 +663,7 @@ static int on_overdue(struct step *step, const Gabion__S3__OpenChange *open)
     if (open->kind == OPEN_INTENT) {
         return send_intent(step, path, open, false);
     }
-    rc = look_up(step, path, &info);
+    rc = delivery_look_up(step->delivery, &step->arena, path, &info);
     if (rc != 0) {
         return rc;
     }

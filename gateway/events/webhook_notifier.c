@@ -46,6 +46,7 @@ static int on_event(void *context, const struct feed_event *change)
     }
     if (change->kind == FEED_GAP) {
         delivery_note_gap(delivery, DELIVERY_FEED_GAP);
+        open_changes_remove_vacancies(&delivery->open);
         return 0;
     }
     delivery->newest_ns = MIN(change->time_ns, clock_real_ns());
@@ -123,7 +124,11 @@ static int end_overdue(struct delivery *delivery)
 
     while (rc == 0 && (oldest = TAILQ_FIRST(&delivery->open.by_age)) != NULL &&
            (oldest->added_ms <= due_ms || delivery->open.size > size_max)) {
-        rc = translate_overdue(delivery, oldest);
+        if (oldest->stored->is_vacant && delivery->open.size <= size_max) {
+            open_changes_renew(&delivery->open, oldest);
+        } else {
+            rc = translate_overdue(delivery, oldest);
+        }
     }
     return rc;
 }

@@ -17,6 +17,11 @@ from webhooks import metric
 CURSOR = re.compile(rb"09(?:[0-9a-f]{2}){20,}")
 
 
+def gabion(*words, **options):
+    return subprocess.run([s3test.BUILD / "ctl/gabion", *words], capture_output=True,
+                          timeout=s3test.TIMEOUT, **{"check": True} | options).stdout
+
+
 class Events(webhooks.TestCase):
     def setUp(self):
         super().setUp()
@@ -377,10 +382,6 @@ class Delivery(webhooks.TestCase):
         hook.wait_for("Put new/upload")
 
     def test_a_file_that_a_command_has_left_unfinished_is_not_reported(self):
-        def gabion(*words, **options):
-            return subprocess.run([s3test.BUILD / "ctl/gabion", *words], capture_output=True,
-                                  timeout=s3test.TIMEOUT, **{"check": True} | options).stdout
-
         hook = self.webhook(quiet="1s")
         self.configure(self.enterContext(self.gateway(hook)), hook.rule())
         source = s3test.MOUNTED_BUCKETS.parent / self.bucket
@@ -396,6 +397,58 @@ class Delivery(webhooks.TestCase):
         self.assertNotIn("Put copy/large", hook.events())
         gabion("receive", target, input=stream)
         hook.wait_for("Put copy/large")
+
+    def test_a_moved_directory_loses_the_keys_that_a_command_has_vacated(self):
+        """The second name of the new file is filled only after the end of the stream."""
+        hook = self.webhook(quiet="1s")
+        self.configure(self.enterContext(self.gateway(hook)), hook.rule())
+        source, target = (top / self.bucket for top in (s3test.MOUNTED_BUCKETS.parent,
+                                                        s3test.MOUNTED_BUCKETS))
+        (source / "old").mkdir(parents=True)
+        for name in "one", "two":
+            (source / "old" / name).write_bytes(b"1")
+        gabion("snapshot", "create", source, "first")
+        gabion("receive", target / "copy", input=gabion("send", f"{source}@first"))
+        hook.wait_for("Put copy/old/one", "Put copy/old/two")
+        new = (source / "old").rename(source / "new")
+        for name in "one", "two":
+            (new / name).unlink()
+        (new / "one").write_bytes(os.urandom(3 << 20))
+        os.link(new / "one", new / "two")
+        gabion("snapshot", "create", source, "second")
+        stream = gabion("send", f"{source}@second", "--since", "first")
+        with subprocess.Popen([s3test.BUILD / "ctl/gabion", "receive", target / "copy"],
+                              stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as receiver:
+            receiver.stdin.write(stream[:2 << 20])
+            hook.wait_for("Delete copy/old/one", "Delete copy/old/two")
+            receiver.stdin.write(stream[2 << 20:])
+        hook.wait_for("Put copy/new/one", "Put copy/new/two")
+        self.assertEqual((receiver.returncode, hook.n_gaps), (0, 0))
+
+    def test_a_departed_directory_loses_the_keys_of_its_earlier_names(self):
+        hook = self.webhook()
+        gateway = self.enterContext(self.gateway(hook))
+        self.configure(gateway, hook.rule())
+        self.put("a/key")
+        hook.wait_for("Put a/key")
+        with paused(gateway, hook):
+            renamed = (self.directory / "a").rename(self.directory / "b")
+            shutil.rmtree(renamed.rename(s3test.MOUNTED_BUCKETS.parent / self.bucket))
+        hook.wait_for("Delete a/key")
+
+    def test_a_name_that_two_directories_have_had_is_traced_to_both(self):
+        hook = self.webhook()
+        gateway = self.enterContext(self.gateway(hook))
+        self.configure(gateway, hook.rule())
+        self.put("a/one")
+        self.put("b/two")
+        hook.wait_for("Put a/one", "Put b/two")
+        with paused(gateway, hook):
+            for old, new in ("a", "current"), ("current", "former"), ("b", "current"):
+                (self.directory / old).rename(self.directory / new)
+            (self.directory / "former/one").unlink()
+            (self.directory / "current/two").unlink()
+        hook.wait_for("Delete a/one", "Delete b/two")
 
     def test_waiting_events_outlast_their_files_and_their_bucket(self):
         hook = self.webhook()
