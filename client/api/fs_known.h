@@ -62,6 +62,13 @@ void fs_known_drop_name(struct client *client,
                         uint64_t parent,
                         const char *name);
 
+/* Ask the cache whether it still has the inode's name, and drop that if not.
+ * Returns whether it may have it. */
+typedef bool fs_known_probe(uint64_t parent, const char *name);
+bool fs_known_confirm_name(struct client *client,
+                           uint64_t ino,
+                           fs_known_probe *probe);
+
 /* Record whether the cache may have the directory in another parent. */
 void fs_known_set_moving(struct client *client, uint64_t ino, bool is_moving);
 

@@ -6,8 +6,12 @@
 #include <string.h>
 
 #include "cluster/meta/ino.h"
+#include "common/clock.h"
 
 #include "client/fs/fs_impl.h"
+
+/* How long the reply with a name is taken to be on its way to the cache. */
+#define ENTRY_TRANSIT_MS 50
 
 void fs_known_index_names(struct client *client)
 {
@@ -149,6 +153,25 @@ void fs_known_drop_name(struct client *client,
                         const char *name)
 {
     inode_name_drop(client->inodes, parent, name);
+}
+
+bool fs_known_confirm_name(struct client *client,
+                           uint64_t ino,
+                           fs_known_probe *probe)
+{
+    struct inode *inode = inode_find(client->inodes, ino);
+    const int64_t asked_ms = clock_mono_ms();
+    struct file_origin origin;
+    bool has_name;
+
+    if (inode == NULL) {
+        return false;
+    }
+    origin = inode_name_origin(inode);
+    has_name = origin.parent == 0 || probe(origin.parent, origin.name) ||
+               !inode_name_drop_older(inode, asked_ms - ENTRY_TRANSIT_MS);
+    inode_put(inode);
+    return has_name;
 }
 
 void fs_known_set_moving(struct client *client, uint64_t ino, bool is_moving)

@@ -81,6 +81,17 @@ void inode_name_drop(struct inode_table *table,
     }
 }
 
+bool inode_name_drop_older(struct inode *inode, int64_t since_ms)
+{
+    LOCK_GUARD(&inode->table->lock);
+    if (inode->name.set_ms >= since_ms) {
+        return false;
+    }
+    inode_name_unindex_locked(inode);
+    inode_update_ledger_locked(inode);
+    return true;
+}
+
 static void set_locked(struct inode *inode,
                        uint64_t parent,
                        const char *name,
@@ -108,6 +119,7 @@ static void set_locked(struct inode *inode,
         hash_table_insert(&inode->table->names, &inode->name.link,
                           inode->name.hash >> 1);
         inode->name.is_indexed = true;
+        inode->name.set_ms = clock_mono_ms();
     }
     if (inode->name.hash != old_hash || inode->name.is_indexed != was_indexed) {
         inode_update_ledger_locked(inode);

@@ -17,6 +17,10 @@ uint64_t inode_name_find(struct inode_table *table,
                          uint64_t parent,
                          const char *name);
 
+/* Record that the kernel has no entry of the inode, unless it has been given
+ * one since that time of clock_mono_ms(). Returns whether it has not. */
+bool inode_name_drop_older(struct inode *inode, int64_t since_ms);
+
 /* Record that the kernel drops its entry of the name. */
 void inode_name_drop(struct inode_table *table,
                      uint64_t parent,

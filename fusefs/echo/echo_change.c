@@ -11,8 +11,7 @@
 #include "common/thread/backoff.h"
 #include "fusefs/ops/echo_gate.h"
 
-/* The time that programs get to close a new file. */
-#define CLOSE_MS 10
+#define CLOSE_MS 10 /* that programs get to close a new file */
 
 /* Pauses take a tenth of the time at most, after a first 200 ms. */
 #define PAUSE_SHARE     10
@@ -25,9 +24,10 @@
 #define POSTPONE_MS_MIN 20
 #define POSTPONE_MS_MAX 500
 
-/* After this time, a postponed arrival is late. It is also the shortest time
- * between two shrinks of the kernel's cache. */
-#define LATE_MS 2000
+/* A postponed arrival is late after each of its first periods. They are also
+ * the shortest time between two shrinks of the kernel's cache. */
+#define LATE_MS      2000
+#define LATE_PERIODS 3u
 
 /* One name of a call. */
 struct site {
@@ -95,6 +95,7 @@ static void cancel(struct echo_changes *changes,
 static int postpone(struct echo_changes *changes,
                     const struct echo_change *change)
 {
+    const int64_t now_ms = clock_mono_ms();
     struct echo_arrival *arrival;
 
     cancel(changes, &change->at, change->ino);
@@ -102,13 +103,12 @@ static int postpone(struct echo_changes *changes,
         return -ENOBUFS;
     }
     arrival = &changes->postponed[changes->n_postponed++];
-    *arrival =
-        (struct echo_arrival){ .parent = change->at.parent,
-                               .ino = change->ino,
-                               .type = change->type,
-                               .is_moved = change->is_moved,
-                               .due_ms = clock_mono_ms() + POSTPONE_MS_MIN,
-                               .deadline_ms = clock_mono_ms() + LATE_MS };
+    *arrival = (struct echo_arrival){ .parent = change->at.parent,
+                                      .ino = change->ino,
+                                      .type = change->type,
+                                      .is_moved = change->is_moved,
+                                      .due_ms = now_ms + POSTPONE_MS_MIN,
+                                      .deadline_ms = now_ms + LATE_MS };
     (void)snprintf(arrival->name, sizeof arrival->name, "%s", change->at.name);
     return 0;
 }
@@ -134,8 +134,7 @@ const struct echo_arrival *echo_change_find_due(struct echo_changes *changes)
     return NULL;
 }
 
-/* Unused entries below a directory keep it in the kernel too. Returns whether
- * the inode is gone from there. */
+/* Unused entries below a directory keep its own. Returns whether it is gone. */
 static bool evict_late(struct echo_changes *changes,
                        const struct echo_arrival *arrival)
 {
@@ -143,12 +142,13 @@ static bool evict_late(struct echo_changes *changes,
     struct fs_known known;
 
     if (!echo_tree_evict(tree, arrival->ino) &&
-        changes->shrunk_ms < arrival->deadline_ms - LATE_MS &&
+        changes->shrunk_ms <= arrival->deadline_ms - LATE_MS &&
         fs_known_get(tree->client, arrival->ino, &known) && !known.is_open) {
         echo_tree_shrink(tree);
         changes->shrunk_ms = clock_mono_ms();
     }
-    return echo_tree_evict(tree, arrival->ino);
+    return echo_tree_evict(tree, arrival->ino) ||
+           echo_reply_lacks_entry(arrival->ino);
 }
 
 static int report_late(struct echo_changes *changes,
@@ -163,7 +163,8 @@ static int report_late(struct echo_changes *changes,
         struct echo_arrival *arrival = &changes->postponed[i];
 
         if (arrival->parent == late->parent && arrival->deadline_ms <= now_ms) {
-            arrival->deadline_ms = 0;
+            arrival->deadline_ms =
+                ++arrival->n_late < LATE_PERIODS ? now_ms + LATE_MS : 0;
         }
     }
     return echo_change_raise(changes, &directory);

@@ -28,9 +28,10 @@ struct echo_arrival {
     uint64_t ino;
     mode_t type;
     bool is_moved;
+    unsigned n_late HINT;
     int64_t due_ms HINT; /* of the next attempt; clock_mono_ms() */
     int64_t pause_ms HINT;
-    int64_t deadline_ms HINT; /* 0: it has been reported as late */
+    int64_t deadline_ms HINT; /* 0: it has been late for the last time */
 };
 
 struct echo_changes {

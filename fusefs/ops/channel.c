@@ -20,6 +20,9 @@
 #include "fusefs/ops/intake.h"
 #include "fusefs/ops/writebacks.h"
 
+/* FUSE_HAS_EXPIRE_ONLY of Linux 6.5, as a bit of `flags2`. */
+#define EXPIRES_ENTRIES (1u << 3)
+
 /* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
 #define MAPS_DIRECT (1u << 4)
 
@@ -180,6 +183,8 @@ static void parse_init(struct channel *channel,
         init != NULL && (init->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
     init = argument(buf, size, sizeof *init);
     channel->maps_direct = init != NULL && (init->flags2 & MAPS_DIRECT) != 0;
+    channel->expires_entries =
+        init != NULL && (init->flags2 & EXPIRES_ENTRIES) != 0;
     channel->allows_idmap = channel->allows_idmap && init != NULL &&
                             (init->flags2 & ALLOWS_IDMAP) != 0;
     channel->has_syncfs = channel->wants_syncfs && init != NULL &&

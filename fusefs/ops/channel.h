@@ -39,6 +39,7 @@ struct channel {
     bool refuses_changes REBUILT; /* although the kernel allows them */
     bool kills_priv REBUILT;      /* FUSE_HANDLE_KILLPRIV_V2 was negotiated */
     bool maps_direct REBUILT;     /* FUSE_DIRECT_IO_ALLOW_MMAP was negotiated */
+    bool expires_entries REBUILT; /* the kernel has FUSE_EXPIRE_ONLY */
     bool wants_syncfs REBUILT;    /* accept FUSE_HAS_SYNCFS; set before INIT */
     bool has_syncfs REBUILT;      /* it was negotiated */
     bool allows_idmap REBUILT;    /* INIT clears it if the kernel lacks that */

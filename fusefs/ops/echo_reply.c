@@ -25,6 +25,8 @@
 
 #define OPEN_NOFLUSH (1u << 5) /* FOPEN_NOFLUSH of Linux 5.16 */
 
+#define EXPIRE_ONLY 1u /* FUSE_EXPIRE_ONLY of Linux 6.2 */
+
 /* The number of the NOTIFY_REPLY after a probe. No request reaches it. */
 #define PROBE_UNIQUE (UINT64_C(1) << 62)
 
@@ -258,6 +260,29 @@ bool echo_reply_probe(uint64_t ino)
                                              .nodeid = node_of(ino) };
 
     return send_message(0, FUSE_NOTIFY_RETRIEVE, &body, sizeof body) != -ENOENT;
+}
+
+/* An fs_known_probe. It only ends the cache time of an entry that exists. */
+static bool has_entry(uint64_t parent, const char *name)
+{
+    struct {
+        uint64_t parent;
+        uint32_t length;
+        uint32_t flags;
+        char name[NAME_MAX + 1];
+    } body = { node_of(parent), (uint32_t)strlen(name), EXPIRE_ONLY, "" };
+
+    assert(body.length <= NAME_MAX);
+    memcpy(body.name, name, body.length);
+    return send_message(0, FUSE_NOTIFY_INVAL_ENTRY, &body,
+                        sizeof(struct fuse_notify_inval_entry_out) +
+                            body.length + 1) != -ENOENT;
+}
+
+bool echo_reply_lacks_entry(uint64_t ino)
+{
+    return echo.ops->channel.expires_entries &&
+           !fs_known_confirm_name(echo.ops->client, ino, has_entry);
 }
 
 static struct fuse_entry_out phantom_entry(uint64_t node)

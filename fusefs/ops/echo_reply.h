@@ -108,6 +108,11 @@ void echo_reply_admit_program(uint64_t ino);
 /* Whether the kernel has the inode at this moment. */
 bool echo_reply_probe(uint64_t ino);
 
+/* Whether it is known to have no entry of the inode's name, which then counts
+ * as dropped. A watch keeps an inode without one. May wait for the lock of the
+ * directory. */
+bool echo_reply_lacks_entry(uint64_t ino);
+
 /* For the channel. Returns true if the request has its reply. A request that
  * needs the cluster becomes a GETATTR, for echo_reply_serve(). */
 bool echo_reply_intercept(struct fuse_in_header *header);

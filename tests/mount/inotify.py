@@ -297,6 +297,17 @@ def unused(there, here):
         watcher.wait("CREATE,ISDIR new")
 
 
+def moved_while_watched(there, here):
+    """A lookup moves the entry of a directory, whose watch keeps the inode in the kernel."""
+    (there / "old").mkdir()
+    (there / "old/file").touch()
+    with watch(here, "", "old") as watcher:
+        with stopped(echo_process()):
+            os.rename(there / "old", there / "new")
+            assert (here / "new/file").exists()
+        watcher.wait("MOVED_TO,ISDIR new")
+
+
 def working_directory(there, here):
     """Programs enter a directory as soon as it has its name."""
     for n in range(sized(15, 300)):

@@ -40,7 +40,7 @@ cp "$build/fusefs/gabion-fusefs" "$work/program"
 
 listen respawn
 check kinds tree listing mounted_file own_changes one_file upload forgotten_parents behind upgrade own_changes crash own_changes
-check unused working_directory followed overtaken closes rewritten
+check unused moved_while_watched working_directory followed overtaken closes rewritten
 GABION=$build/ctl/gabion check converted
 has_missed_nothing
 check covered churn unmount
