@@ -182,7 +182,8 @@ struct inode {
     int64_t named_until_ms REBUILT;    /* expiry of its names in the kernel */
     /* Expiry of its entries in the kernel's cache. */
     int64_t names_until_ms RECOVERED;
-    int64_t contended_until_ms HINT;   /* until then, no entries are cached */
+    int64_t contended_until_ms HINT;   /* it has been recalled lately */
+    int64_t no_names_until_ms HINT;    /* until then, no entries are cached */
     uint64_t uncontended_version HINT; /* data version before the contention */
     inode_stamp recalled CACHED;       /* last recall of its shared lease */
     inode_stamp swept CACHED; /* latest inode_term.recalled applied to it */

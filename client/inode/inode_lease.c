@@ -20,12 +20,14 @@
 #include "client/inode/inode_impl.h"
 #include "client/inode/inode_size.h"
 
-/* The kernel's cache timeout for names, and how long it is 0 after a recall. */
+/* The kernel's cache timeout for names, and how long it is 0 after a recall
+ * that has followed another within that time. */
 #define NAME_MS      50
 #define CONTENDED_MS 10000
 
-/* After a recall that must wait, it is 0 in all directories for this long. The
- * other mount would otherwise wait again at each level of its path. */
+/* After a single recall it is 0 for this long. If that recall must wait, this
+ * holds in all directories, or the other mount would wait again at each level
+ * of its path. */
 #define NO_NAMES_MS 1000
 
 static const struct inode_term *term_of(const struct inode_table *table,
@@ -221,7 +223,7 @@ static bool expects_recall_locked(const struct inode *directory)
     const struct inode_table *table = directory->table;
     int64_t now_ms = clock_mono_ms();
 
-    return now_ms < directory->contended_until_ms ||
+    return now_ms < directory->no_names_until_ms ||
            now_ms < table->no_names_until_ms ||
            (now_ms < table->busy_until_ms &&
             directory->attr.ctime_ns >= table->busy_since_ns &&
@@ -350,14 +352,19 @@ void inode_recall(struct inode_table *table, uint64_t ino)
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
     if (inode != NULL) {
+        const int64_t now_ms = clock_mono_ms();
+        const bool is_first = now_ms >= inode->contended_until_ms;
+
         inode->recalled = ++table->clock;
         inode_drop_xattrs_locked(inode);
-        if (clock_mono_ms() >= inode->contended_until_ms) {
+        if (is_first) {
             inode->uncontended_version = inode->attr.data_version;
         }
-        inode->contended_until_ms = clock_mono_ms() + CONTENDED_MS;
-        if (clock_mono_ms() < inode->names_until_ms) {
-            table->no_names_until_ms = clock_mono_ms() + NO_NAMES_MS;
+        inode->contended_until_ms = now_ms + CONTENDED_MS;
+        inode->no_names_until_ms =
+            now_ms + (is_first ? NO_NAMES_MS : CONTENDED_MS);
+        if (now_ms < inode->names_until_ms) {
+            table->no_names_until_ms = now_ms + NO_NAMES_MS;
         }
     } else {
         inode_record_locked(
@@ -437,6 +444,7 @@ void inode_move_name(struct inode_table *table,
         !pass_on_locked(inode_find_locked(table, to), source->names_until_ms)) {
         until_ms = source->names_until_ms;
         source->contended_until_ms = now_ms + CONTENDED_MS; /* not each time */
+        source->no_names_until_ms = source->contended_until_ms;
     }
     (void)pthread_mutex_unlock(&table->lock);
     await_expiry(table, until_ms);
