@@ -270,17 +270,30 @@ static bool is_loopback_name(const char *name)
     return strcmp(dot != NULL ? dot + 1 : name, "localhost") == 0;
 }
 
-static bool is_loopback_socket(const struct addrinfo *info)
+static bool is_loopback_socket(const struct sockaddr *address)
 {
     struct sockaddr_in6 ip6;
     struct sockaddr_in ip4;
 
-    if (info->ai_family == AF_INET6) {
-        memcpy(&ip6, info->ai_addr, sizeof ip6);
-        return IN6_IS_ADDR_LOOPBACK(&ip6.sin6_addr);
+    if (address->sa_family == AF_INET6) {
+        memcpy(&ip6, address, sizeof ip6);
+        if (!IN6_IS_ADDR_V4MAPPED(&ip6.sin6_addr)) {
+            return IN6_IS_ADDR_LOOPBACK(&ip6.sin6_addr);
+        }
+        return ip6.sin6_addr.s6_addr[12] == IN_LOOPBACKNET;
     }
-    memcpy(&ip4, info->ai_addr, sizeof ip4);
-    return ntohl(ip4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+    memcpy(&ip4, address, sizeof ip4);
+    return address->sa_family == AF_INET &&
+           ntohl(ip4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+}
+
+bool rpc_address_has_loopback_peer(int fd)
+{
+    struct sockaddr_storage peer = { 0 };
+
+    return getpeername(fd, (struct sockaddr *)&peer,
+                       &(socklen_t){ sizeof peer }) == 0 &&
+           is_loopback_socket((struct sockaddr *)&peer);
 }
 
 const char *rpc_address_reachable(const char *text,
@@ -299,7 +312,7 @@ const char *rpc_address_reachable(const char *text,
         return text;
     }
     for (struct addrinfo *info = infos; info != NULL; info = info->ai_next) {
-        is_loopback = is_loopback || is_loopback_socket(info);
+        is_loopback = is_loopback || is_loopback_socket(info->ai_addr);
     }
     freeaddrinfo(infos);
     if (!is_loopback) {

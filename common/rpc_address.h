@@ -23,6 +23,9 @@ MUST_CHECK int rpc_address_target(const char *address, char *target);
  * 127/8, [::1], or "unix:/path". Names are not resolved. */
 bool rpc_address_is_loopback(const char *address);
 
+/* Whether a socket is connected to a loopback address. */
+bool rpc_address_has_loopback_peer(int fd);
+
 /* A 64-bit hash of the host part of "host:port". It ignores the case and a
  * final dot of a name, and the notation of an IPv6 address. Names are not
  * resolved. Equal on all machines; 0 if the address is malformed. */
