@@ -1,6 +1,6 @@
 # Kept in step with debian/control and its lists of files.
 Name:           gabion
-Version:        0.5.0
+Version:        0.6.0
 Release:        1%{?dist}
 Summary:        Fault-tolerant distributed filesystem
 License:        Apache-2.0

@@ -69,7 +69,7 @@ spec:
       terminationGracePeriodSeconds: 60
       initContainers:
         - name: prepare
-          image: "localhost/gabion:0.5.0"
+          image: "localhost/gabion:0.6.0"
           imagePullPolicy: "IfNotPresent"
           command: [gabion-csi, --prepare, --directory, "/var/lib/gabion-csi/private/mnt"]
           securityContext:
@@ -81,7 +81,7 @@ spec:
             - {name: host, mountPath: "/var/lib/gabion-csi"}
       containers:
         - name: mount
-          image: "localhost/gabion:0.5.0"
+          image: "localhost/gabion:0.6.0"
           imagePullPolicy: "IfNotPresent"
           command:
             - gabion-fusefs
@@ -131,7 +131,7 @@ spec:
       tolerations: [{operator: Exists}]
       containers:
         - name: driver
-          image: "localhost/gabion:0.5.0"
+          image: "localhost/gabion:0.6.0"
           imagePullPolicy: "IfNotPresent"
           command:
             - gabion-csi
@@ -190,7 +190,7 @@ spec:
       priorityClassName: system-cluster-critical
       containers:
         - name: driver
-          image: "localhost/gabion:0.5.0"
+          image: "localhost/gabion:0.6.0"
           imagePullPolicy: "IfNotPresent"
           command:
             - gabion-csi
