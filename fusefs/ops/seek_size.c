@@ -53,7 +53,7 @@ static void *reap(void *child)
 /* The child has the only other end of a pipe, which shows its exit. */
 static void run_child(int file)
 {
-    static char name[] = SEEK_SIZE_NAME;
+    char name[] = SEEK_SIZE_NAME;
     pid_t *child = malloc(sizeof *child);
     pthread_t reaper;
     int ends[2];

@@ -151,7 +151,7 @@ test('fault_checker', find_program('python3'),
   args: ['-B', '-m', 'unittest', 'faults.test_checker', 'faults.test_redundancy', 'faults.test_s3_history'],
   workdir: meson.project_source_root() / 'tests', suite: 'unit')
 
-# The stored data of every release, and a running cluster of the oldest and of the newest, which
+# The stored data of every release, and a running cluster of the oldest and of the two newest, which
 # are built first. scripts/soak builds the others too.
 releases = []
 foreach line : import('fs').read('../releases/list').strip().split('\n')
@@ -159,7 +159,7 @@ foreach line : import('fs').read('../releases/list').strip().split('\n')
   test('stored_' + releases[-1], files('upgrade/stored_release.sh'), args: [meson.project_build_root(), releases[-1]],
     suite: 'upgrade', timeout: 600)
 endforeach
-foreach release : [releases[-1], releases[0]]
+foreach release : [releases[-1], releases[-2], releases[0]]
   test('from_' + release, files('upgrade/upgrade.sh'), args: [meson.project_build_root(), release],
     suite: 'upgrade', priority: 100, timeout: 3600)
 endforeach

@@ -551,5 +551,5 @@ endforeach
 test('call_order', find_program('call_order.sh'), suite: 'unit',
   args: [client_lib, meson.project_source_root() / 'client/fs'])
 
-test('handover_state', files('client/test_handover_state.py'), suite: ['unit', 'slow'],
+test('handover_state', files('client/test_handover_state.py'), suite: 'unit',
   args: meson.project_build_root(), depends: generated, priority: 15, timeout: 300)

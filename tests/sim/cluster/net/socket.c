@@ -8,6 +8,7 @@
 #include <netdb.h>
 #include <netinet/tcp.h>
 #include <stdarg.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
@@ -18,6 +19,7 @@
 REPLACE(socket);
 REPLACE(setsockopt);
 REPLACE(getsockopt);
+REPLACE(getpeername);
 REPLACE(connect);
 REPLACE(shutdown);
 REPLACE(send);
@@ -46,6 +48,18 @@ int sim_socket(int domain, int type, int protocol)
 {
     assert(domain == AF_INET && (type & SOCK_NONBLOCK) != 0 && protocol == 0);
     return tcp_new(process_self())->pollable.fd;
+}
+
+/* The product asks only whether the peer is on loopback, which none is. */
+int sim_getpeername(int fd, __SOCKADDR_ARG ret_address, socklen_t *size)
+{
+    const struct sockaddr_in other = { .sin_family = AF_INET };
+
+    assert(*size >= sizeof other);
+    (void)find(fd);
+    memcpy(ret_address.__sockaddr__, &other, sizeof other);
+    *size = sizeof other;
+    return 0;
 }
 
 /* Other options have no effect. */
