@@ -19,11 +19,11 @@
 #define COMMIT_DELAY_NS (300 * NS_PER_S)
 #define CLOCK_ERROR_NS  (CLOCK_WRONG_MS * (NS_PER_S / MS_PER_S))
 
+/* The scan of a bucket after a gap. */
 struct scan {
-    struct delivery *delivery; /* borrowed, like the paths */
+    struct delivery *delivery; /* borrowed, like the name */
     uint64_t directory;
-    const char *old_path;
-    const char *path;
+    const char *bucket;
     int64_t since_ns; /* older objects are skipped, except below `arrived` */
     char arrived[KEY_WALK_SIZE_MAX + 1]; /* a directory's key, or "" */
 };
@@ -76,9 +76,9 @@ int announce_object(struct delivery *delivery,
     return rc;
 }
 
-static Gabion__S3__OpenChange new_write(const struct delivery *delivery,
-                                        const char *path,
-                                        uint64_t ino)
+int announce_when_closed(struct delivery *delivery,
+                         const char *path,
+                         uint64_t ino)
 {
     Gabion__S3__OpenChange open = GABION__S3__OPEN_CHANGE__INIT;
 
@@ -89,25 +89,9 @@ static Gabion__S3__OpenChange new_write(const struct delivery *delivery,
     open.time_ns = delivery->change->time_ns;
     open.is_of_command =
         delivery->change->is_of_command && delivery->change->ino == ino;
-    return open;
-}
-
-static int add_write(struct delivery *delivery,
-                     const char *path,
-                     const Gabion__S3__OpenChange *open)
-{
     return delivery_find_key(delivery, path) != NULL
-               ? open_changes_add(&delivery->open, open)
+               ? open_changes_add(&delivery->open, &open)
                : 0;
-}
-
-int announce_when_closed(struct delivery *delivery,
-                         const char *path,
-                         uint64_t ino)
-{
-    const Gabion__S3__OpenChange open = new_write(delivery, path, ino);
-
-    return add_write(delivery, path, &open);
 }
 
 int announce_deletion(struct delivery *delivery, const char *path)
@@ -122,30 +106,6 @@ bool announce_awaits_close(const struct delivery *delivery, uint64_t ino)
 {
     return feed_is_open(delivery->feed, ino) ||
            open_changes_find_write(&delivery->open, ino) != NULL;
-}
-
-/* The scan of a moved directory sees the present. Only the feed can tell
- * whether a file that may have changed after the move is finished. The two
- * times may be equal, or come from different clocks. */
-static int announce_scanned(struct delivery *delivery,
-                            const char *path,
-                            const struct fs_info *info)
-{
-    const struct feed_event *move = delivery->change;
-    Gabion__S3__OpenChange open;
-
-    if (move == NULL || !S_ISREG(info->mode)) {
-        return announce_object(delivery, path, info);
-    }
-    if (announce_awaits_close(delivery, info->ino)) {
-        return announce_when_closed(delivery, path, info->ino);
-    }
-    if (info->ctime_ns < move->time_ns - CLOCKS_APART_NS) {
-        return announce_object(delivery, path, info);
-    }
-    open = new_write(delivery, path, info->ino);
-    open.is_provisional = true;
-    return add_write(delivery, path, &open);
 }
 
 static int visit(struct scan *scan, const char *key, const struct fs_info *info)
@@ -166,14 +126,10 @@ static int visit(struct scan *scan, const char *key, const struct fs_info *info)
         (!has_arrived && info->ctime_ns < scan->since_ns)) {
         return rc;
     }
-    if (rc == 0 && scan->old_path != NULL) {
-        rc = announce_deletion(
-            scan->delivery, arena_printf(&arena, "%s/%s", scan->old_path, key));
-    }
-    if (rc == 0 && scan->path != NULL) {
-        rc = announce_scanned(scan->delivery,
-                              arena_printf(&arena, "%s/%s", scan->path, key),
-                              info);
+    if (rc == 0) {
+        rc = announce_object(scan->delivery,
+                             arena_printf(&arena, "%s/%s", scan->bucket, key),
+                             info);
     }
     arena_close(&arena);
     return rc;
@@ -193,12 +149,11 @@ static int visit_directory(struct scan *scan, const char *key, uint64_t ino)
 
 static int run_scan(struct scan *scan)
 {
-    bool is_bucket = scan->path != NULL && strchr(scan->path, '/') == NULL;
     const struct key_walk_config config = {
         .client = scan->delivery->courier->store->client,
         .root = scan->directory,
         .prefix = "",
-        .hidden = is_bucket ? STORE_RESERVED_NAME : NULL,
+        .hidden = STORE_RESERVED_NAME,
         .n_wanted = FS_LIST_LIMIT_MAX,
     };
     struct key_walk *walk = NULL;
@@ -218,30 +173,13 @@ static int run_scan(struct scan *scan)
     return rc == -ENOENT ? 0 : rc;
 }
 
-static bool is_watched(const struct delivery *delivery, const char *path)
-{
-    return path != NULL && delivery_find_bucket(delivery, path) != NULL;
-}
-
-int announce_tree(struct delivery *delivery,
-                  uint64_t directory,
-                  const char *old_path,
-                  const char *path)
-{
-    struct scan scan = { delivery, directory, old_path, path, INT64_MIN, "" };
-
-    return is_watched(delivery, old_path) || is_watched(delivery, path)
-               ? run_scan(&scan)
-               : 0;
-}
-
 static int scan_bucket(struct delivery *delivery, const char *name)
 {
     const struct subscriber *found =
         subscribers_find(&delivery->subscribers, name);
-    struct scan scan = { .delivery = delivery, .path = name };
+    struct scan scan = { .delivery = delivery, .bucket = name };
 
-    if (found == NULL || !is_watched(delivery, name)) {
+    if (found == NULL || delivery_find_bucket(delivery, name) == NULL) {
         return 0;
     }
     scan.directory = found->bucket.info.ino;

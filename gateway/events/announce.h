@@ -1,14 +1,9 @@
-/* The events for inodes and trees as they are now. Private to gateway/events/.
- * Paths begin with the bucket. Errors are those of delivery.h. */
+/* The events for inodes and buckets as they are now. Private to
+ * gateway/events/. Paths begin with the bucket. Errors are those of delivery.h.
+ */
 #pragma once
 
-#include "common/clock.h"
-
 #include "gateway/events/delivery.h"
-#include "gateway/protocol/date.h"
-
-/* The most by which the times of two clients differ. */
-#define CLOCKS_APART_NS (2 * CLOCK_WRONG_MS * (NS_PER_S / MS_PER_S))
 
 /* Report the creation of the object at `path`, if `info` is one. */
 MUST_CHECK int announce_object(struct delivery *delivery,
@@ -27,13 +22,6 @@ bool announce_awaits_close(const struct delivery *delivery, uint64_t ino);
 
 /* Report a deletion without a version. */
 MUST_CHECK int announce_deletion(struct delivery *delivery, const char *path);
-
-/* Report each object in and below a directory as deleted from below `old_path`,
- * and as created below `path`. Either may be NULL. */
-MUST_CHECK int announce_tree(struct delivery *delivery,
-                             uint64_t directory,
-                             const char *old_path,
-                             const char *path);
 
 /* Make up for a gap: report the current objects of all subscribers that have
  * changed or moved since about `delivery->complete_ns`. */

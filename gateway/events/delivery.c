@@ -14,7 +14,6 @@
 #include "gateway/events/event_rules.h"
 #include "gateway/protocol/date.h"
 #include "gateway/store/key.h"
-#include "gateway/store/tree.h"
 
 #define SAVE_PERIOD_MS 1000
 
@@ -110,7 +109,12 @@ static int resume(struct delivery *delivery, const struct progress *progress)
         delivery_note_gap(delivery, "the stored progress has a gap");
     }
     for (size_t i = 0; rc == 0 && i < stored->n_open; i++) {
-        rc = open_changes_add(&delivery->open, stored->open[i]);
+        if (stored->open[i]->kind != GABION__S3__OPEN_CHANGE__KIND__MOVE) {
+            rc = open_changes_add(&delivery->open, stored->open[i]);
+        } else if (!delivery->has_gap) {
+            delivery_note_gap(delivery, "a gateway of release 0.5.0 has "
+                                        "stopped just after a move");
+        }
     }
     return rc != 0 ? rc : open_feed(delivery, stored->cursor);
 }
@@ -152,7 +156,6 @@ void delivery_close(struct delivery *delivery)
     subscribers_close(&delivery->subscribers);
     former_rules_close(&delivery->former);
     open_changes_close(&delivery->open);
-    free(delivery->horizon);
 }
 
 /* Load the progress, if it still belongs to this turn. */
@@ -310,23 +313,6 @@ struct s3_request delivery_request(const struct delivery *delivery,
                                 .region = delivery->courier->region,
                                 .users = delivery->courier->users,
                                 .store = delivery->courier->store };
-}
-
-int delivery_look_up(const struct delivery *delivery,
-                     struct arena *arena,
-                     const char *path,
-                     struct fs_info *ret_info)
-{
-    const struct store *store = delivery->courier->store;
-    struct tree tree = { .client = store->client };
-    int rc = store_find_root(store, &tree.root);
-
-    *ret_info = (struct fs_info){ 0 };
-    if (rc == 0) {
-        rc = tree_lookup(tree, path, ret_info);
-    }
-    annotation_adopt(arena, ret_info);
-    return rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
 }
 
 const struct bucket *delivery_find_bucket(const struct delivery *delivery,

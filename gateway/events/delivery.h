@@ -47,12 +47,6 @@ struct delivery {
     int64_t complete_ns;
     bool has_gap;
 
-    /* Owned, or NULL: a cursor after all that the scans before `horizon_ms`
-     * have seen. */
-    char *horizon;
-    int64_t horizon_ms;
-    int64_t settled_ms; /* of the last horizon that the feed has passed */
-
     uint64_t stored_turn; /* the next save replaces it with `turn` */
     uint64_t progress_ino;
     bool is_dirty;     /* a restart would repeat events */
@@ -93,12 +87,6 @@ void delivery_note_gap(struct delivery *delivery, const char *cause);
 /* A request for the functions of gateway/store/. */
 struct s3_request delivery_request(const struct delivery *delivery,
                                    struct arena *arena);
-
-/* Get the inode that is at a path now. Without one, the result is zeroed. */
-MUST_CHECK int delivery_look_up(const struct delivery *delivery,
-                                struct arena *arena,
-                                const char *path,
-                                struct fs_info *ret_info);
 
 /* Return the bucket of "BUCKET[/...]" if it was a subscriber at the time of the
  * change, or else NULL. It is valid until the next check or message. */

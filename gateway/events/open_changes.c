@@ -7,10 +7,9 @@
 
 #include "common/clock.h"
 
-static bool is_certain_write(const Gabion__S3__OpenChange *change)
+static bool is_of_file(const Gabion__S3__OpenChange *change)
 {
-    return change->kind == OPEN_WRITE && !change->is_provisional &&
-           !change->is_vacant;
+    return change->kind == OPEN_WRITE && !change->is_vacant;
 }
 
 void open_changes_init(struct open_changes *set)
@@ -46,23 +45,15 @@ int open_changes_add(struct open_changes *set,
         return -ENOMEM;
     }
     copy->added_ms = clock_mono_ms();
-    if (change->kind == OPEN_MOVE) {
-        set->moved_ms = copy->added_ms;
-    } else {
-        open_changes_remove(set, open_changes_find(set, change->kind,
-                                                   change->path, change->ino));
-    }
+    open_changes_remove(
+        set, open_changes_find(set, change->kind, change->path, change->ino));
     hash_table_insert(
         &set->table, &copy->link,
         hash_buffer(change->kind, change->path.data, change->path.len));
-    if (is_certain_write(change)) {
+    if (is_of_file(change)) {
         hash_table_insert(&set->writes, &copy->by_inode, hash_u64(change->ino));
     }
-    if (change->is_provisional) {
-        TAILQ_INSERT_HEAD(&set->by_age, copy, by_age);
-    } else {
-        TAILQ_INSERT_TAIL(&set->by_age, copy, by_age);
-    }
+    TAILQ_INSERT_TAIL(&set->by_age, copy, by_age);
     set->size += size;
     set->n_vacant += change->is_vacant;
     return 0;
@@ -92,25 +83,6 @@ struct open_change *open_changes_find(const struct open_changes *set,
         }
     }
     return NULL;
-}
-
-struct open_change *open_changes_find_move(const struct open_changes *set,
-                                           ProtobufCBinaryData path,
-                                           int64_t before_ns)
-{
-    uint64_t hash = hash_buffer(OPEN_MOVE, path.data, path.len);
-    struct open_change *latest = NULL;
-
-    HASH_TABLE_FOR_EACH_MATCH (link, &set->table, hash) {
-        struct open_change *found = HASH_ENTRY(link, struct open_change, link);
-        const Gabion__S3__OpenChange *stored = found->stored;
-
-        if (is_at(stored, OPEN_MOVE, path) && stored->time_ns < before_ns &&
-            (latest == NULL || stored->time_ns > latest->stored->time_ns)) {
-            latest = found;
-        }
-    }
-    return latest;
 }
 
 struct open_change *open_changes_find_vacancy(const struct open_changes *set,
@@ -145,7 +117,7 @@ void open_changes_remove(struct open_changes *set, struct open_change *change)
         set->size -= size;
         set->n_vacant -= change->stored->is_vacant;
         hash_table_remove(&set->table, &change->link);
-        if (is_certain_write(change->stored)) {
+        if (is_of_file(change->stored)) {
             hash_table_remove(&set->writes, &change->by_inode);
         }
         TAILQ_REMOVE(&set->by_age, change, by_age);
@@ -167,7 +139,6 @@ void open_changes_remove_vacancies(struct open_changes *set)
 
 void open_changes_renew(struct open_changes *set, struct open_change *change)
 {
-    assert(!change->stored->is_provisional);
     change->added_ms = clock_mono_ms();
     TAILQ_REMOVE(&set->by_age, change, by_age);
     TAILQ_INSERT_TAIL(&set->by_age, change, by_age);

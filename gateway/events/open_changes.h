@@ -12,11 +12,10 @@
 #define OPEN_WRITE  GABION__S3__OPEN_CHANGE__KIND__WRITE
 #define OPEN_MARKER GABION__S3__OPEN_CHANGE__KIND__MARKER
 #define OPEN_INTENT GABION__S3__OPEN_CHANGE__KIND__INTENT
-#define OPEN_MOVE   GABION__S3__OPEN_CHANGE__KIND__MOVE
 
 struct open_change {
     struct hash_link link;
-    struct hash_link by_inode; /* only for a certain OPEN_WRITE */
+    struct hash_link by_inode; /* only for the OPEN_WRITE of a file */
     TAILQ_ENTRY(open_change) by_age;
     int64_t added_ms;
     Gabion__S3__OpenChange *stored; /* owned */
@@ -26,17 +25,16 @@ struct open_change {
 struct open_changes {
     struct hash_table table;          /* owns its entries */
     struct hash_table writes;         /* those by their inodes */
-    TAILQ_HEAD(, open_change) by_age; /* provisional, then oldest first */
+    TAILQ_HEAD(, open_change) by_age; /* oldest first */
     size_t size;                      /* of all, encoded */
     size_t n_vacant;
-    int64_t moved_ms; /* when the last OPEN_MOVE was added */
 };
 
 void open_changes_init(struct open_changes *set);
 void open_changes_close(struct open_changes *set);
 
-/* Add a copy as the newest change. Except for a move, it replaces the one with
- * the same kind, path and inode. Errors: -ENOMEM */
+/* Add a copy as the newest change. It replaces the one with the same kind, path
+ * and inode. Errors: -ENOMEM */
 MUST_CHECK int open_changes_add(struct open_changes *set,
                                 const Gabion__S3__OpenChange *change);
 
@@ -47,16 +45,11 @@ struct open_change *open_changes_find(const struct open_changes *set,
                                       ProtobufCBinaryData path,
                                       uint64_t ino);
 
-/* Find the last OPEN_MOVE to a path that was read before a time, or NULL. */
-struct open_change *open_changes_find_move(const struct open_changes *set,
-                                           ProtobufCBinaryData path,
-                                           int64_t before_ns);
-
 /* Find the OPEN_WRITE of a vacant path, or return NULL. */
 struct open_change *open_changes_find_vacancy(const struct open_changes *set,
                                               ProtobufCBinaryData path);
 
-/* Find a certain OPEN_WRITE of an inode under any path, or return NULL. */
+/* Find an OPEN_WRITE of an inode under any path, or return NULL. */
 struct open_change *open_changes_find_write(const struct open_changes *set,
                                             uint64_t ino);
 

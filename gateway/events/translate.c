@@ -6,12 +6,13 @@
 #include "proto/wire.h"
 
 #include "gateway/events/announce.h"
-#include "gateway/events/former_keys.h"
+#include "gateway/events/moved_tree.h"
 #include "gateway/http/text.h"
 #include "gateway/store/history.h"
 #include "gateway/store/history_name.h"
 #include "gateway/store/intent.h"
 #include "gateway/store/key.h"
+#include "gateway/store/tree.h"
 
 #define MARKER_SEARCH_MAX 4u /* entries of a key's history */
 
@@ -32,6 +33,22 @@ struct step {
 };
 
 /* ------------------------------------------------------------------ basics */
+
+/* Get the inode that is at a path now. Without one, the result is zeroed. */
+static int look_up(struct step *step,
+                   const char *path,
+                   struct fs_info *ret_info)
+{
+    struct tree tree = { .client = step->store->client };
+    int rc = store_find_root(step->store, &tree.root);
+
+    *ret_info = (struct fs_info){ 0 };
+    if (rc == 0) {
+        rc = tree_lookup(tree, path, ret_info);
+    }
+    annotation_adopt(&step->arena, ret_info);
+    return rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
+}
 
 /* Get the changed file as it was published, or else as it is now.
  * Errors: -ENOENT it is gone */
@@ -279,7 +296,7 @@ static int send_folder(struct step *step, const char *path, bool is_certain)
 {
     struct object object;
     struct fs_info info;
-    int rc = delivery_look_up(step->delivery, &step->arena, path, &info);
+    int rc = look_up(step, path, &info);
 
     if (rc == 0 && object_describe(&info, &object) == OBJECT_FOLDER) {
         return announce_object(step->delivery, path, &info);
@@ -427,11 +444,11 @@ static int on_complete(struct step *step)
 static int on_removed(struct step *step, const char *path, uint64_t ino)
 {
     struct open_change *marker = find_open(step, OPEN_MARKER, path, ino);
-    int rc = former_keys_send(step->delivery, path);
     const struct bucket *bucket = delivery_find_key(step->delivery, path);
+    int rc;
 
-    if (rc != 0 || bucket == NULL) {
-        return rc;
+    if (bucket == NULL) {
+        return 0;
     }
     if (marker != NULL && has_marker(marker->stored)) {
         rc = send_marker(step, path, marker->stored->version,
@@ -526,28 +543,14 @@ static int on_moved_directory(struct step *step,
                               const char *old_path,
                               const char *path)
 {
-    struct delivery *delivery = step->delivery;
-    int rc = old_path != NULL ? former_keys_send(delivery, old_path) : 0;
+    int rc = is_bucket(old_path) && is_bucket(path)
+                 ? rename_rules(step, old_path, path)
+                 : 0;
 
     assert(S_ISDIR(step->change->type) && (old_path != NULL || path != NULL));
-    if (rc == 0 && is_bucket(old_path) && is_bucket(path)) {
-        rc = rename_rules(step, old_path, path);
-    }
-    if (rc == 0) {
-        rc = announce_tree(delivery, step->change->ino, old_path, path);
-    }
-    if (rc != 0 || old_path == NULL ||
-        delivery_find_bucket(delivery, old_path) == NULL) {
-        return rc;
-    }
-    rc = former_keys_send_vacant(delivery, old_path);
-    /* The rules for a bucket's former keys end with this change. */
-    if (rc == 0 && (path == NULL || is_bucket(old_path))) {
-        rc = former_keys_send_departed(delivery, old_path);
-    }
-    return rc != 0 || path == NULL
-               ? rc
-               : former_keys_note_move(delivery, old_path, path);
+    return rc != 0 ? rc
+                   : moved_tree_announce(step->delivery, step->change->ino,
+                                         old_path, path);
 }
 
 /* If the path is that of a bucket, which `old_ino` has left, read it again. */
@@ -601,11 +604,11 @@ static int on_change(struct step *step)
 
     if (change->is_internal) {
         return change->kind == FEED_DELETE && S_ISREG(change->type)
-                   ? former_keys_note_vacancy(step->delivery)
+                   ? moved_tree_note_vacancy(step->delivery)
                    : 0;
     }
     if (change->kind == FEED_CREATE || change->kind == FEED_MOVE) {
-        former_keys_end_vacancy(step->delivery);
+        moved_tree_end_vacancy(step->delivery);
     }
     if (text_starts_with(key, INTENT_KEY) && S_ISDIR(change->type) &&
         delivery_find_bucket(step->delivery, change->at.path) != NULL) {
@@ -619,8 +622,8 @@ static int on_change(struct step *step)
         return follow_bucket(step, change->at.path, change->replaced);
     }
     if (change->replaced != 0 && S_ISDIR(change->replaced_type)) {
-        rc = announce_tree(step->delivery, change->replaced, change->at.path,
-                           NULL);
+        rc = moved_tree_announce(step->delivery, change->replaced,
+                                 change->at.path, NULL);
     } else if (change->replaced != 0 && S_ISREG(change->replaced_type) &&
                !S_ISREG(change->type)) {
         rc = announce_deletion(step->delivery, change->at.path);
@@ -655,7 +658,7 @@ static int on_overdue(struct step *step, const Gabion__S3__OpenChange *open)
         delivery_note_gap(step->delivery,
                           "a command replaces too many files at once");
     }
-    if (open->kind == OPEN_MOVE || open->is_of_command ||
+    if (open->is_of_command ||
         (open->kind == OPEN_MARKER && !has_marker(open)) ||
         delivery_find_key(step->delivery, path) == NULL) {
         return 0;
@@ -663,16 +666,9 @@ static int on_overdue(struct step *step, const Gabion__S3__OpenChange *open)
     if (open->kind == OPEN_INTENT) {
         return send_intent(step, path, open, false);
     }
-    rc = delivery_look_up(step->delivery, &step->arena, path, &info);
+    rc = look_up(step, path, &info);
     if (rc != 0) {
         return rc;
-    }
-    /* The events of another file, and of one that is open, are still to come.
-     */
-    if (open->is_provisional &&
-        (info.ino != open->ino ||
-         announce_awaits_close(step->delivery, open->ino))) {
-        return 0;
     }
     if (open->kind == OPEN_WRITE) {
         return announce_object(step->delivery, path, &info);

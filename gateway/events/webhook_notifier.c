@@ -59,56 +59,6 @@ static int on_event(void *context, const struct feed_event *change)
 /* A busy feed counts as up to date if it lags by no more than this. */
 #define LAG_MS 500
 
-/* Record the present end of the feed, which follows all scans so far. */
-static int set_horizon(struct delivery *delivery)
-{
-    const struct courier *courier = delivery->courier;
-    Gabion__S3__NotificationStart *end;
-    struct arena arena = { 0 };
-    int rc;
-
-    delivery->horizon_ms = clock_mono_ms();
-    rc = progress_find_start(&arena, courier->store, courier->webhook, &end);
-    if (rc == 0) {
-        delivery->horizon = strdup(end->cursor);
-        rc = delivery->horizon != NULL ? 0 : -ENOMEM;
-    }
-    arena_close(&arena);
-    return rc;
-}
-
-/* A provisional change ends when the feed has shown all that its scan saw. */
-static int end_provisional(struct delivery *delivery)
-{
-    struct open_change *next = TAILQ_FIRST(&delivery->open.by_age);
-    int rc = 0;
-
-    if (delivery->horizon == NULL) {
-        bool is_needed =
-            next != NULL && (next->stored->is_provisional ||
-                             delivery->open.moved_ms >= delivery->settled_ms);
-
-        return is_needed && feed_n_unreachable(delivery->feed) == 0
-                   ? set_horizon(delivery)
-                   : 0;
-    }
-    if (!feed_has_passed(delivery->feed, delivery->horizon)) {
-        return 0;
-    }
-    while (rc == 0 && next != NULL && next->stored->is_provisional) {
-        struct open_change *change = next;
-
-        next = TAILQ_NEXT(change, by_age);
-        if (change->added_ms < delivery->horizon_ms) {
-            rc = translate_overdue(delivery, change);
-        }
-    }
-    free(delivery->horizon);
-    delivery->horizon = NULL;
-    delivery->settled_ms = delivery->horizon_ms;
-    return rc;
-}
-
 /* While the feed has more, that may include the end of an open change. */
 static int end_overdue(struct delivery *delivery)
 {
@@ -120,7 +70,7 @@ static int end_overdue(struct delivery *delivery)
                           ? OPEN_SIZE_MAX
                           : DELIVERY_SAVED_OPEN_MAX;
     struct open_change *oldest;
-    int rc = end_provisional(delivery);
+    int rc = 0;
 
     while (rc == 0 && (oldest = TAILQ_FIRST(&delivery->open.by_age)) != NULL &&
            (oldest->added_ms <= due_ms || delivery->open.size > size_max)) {

@@ -555,14 +555,68 @@ class Delivery(webhooks.TestCase):
                     hook.wait_for(f"Put {key}", *(f"Put {number}" for number in {0, 1, 2} - lost))
                     self.assertEqual(hook.n_gaps, 1 if lost else 0, lost)
 
-    def test_a_move_within_a_departed_directory_is_a_gap(self):
+    def test_a_move_has_the_keys_of_its_time(self):
+        """Later changes neither hide old keys from the reader, nor show it some that never were."""
+        cases = {
+            "mv a b; echo >b/new": "-a/sub/key +b/sub/key +b/new",
+            "mv a b; mv b c; mv x c/x": "-a/sub/key +b/sub/key -b/sub/key +c/sub/key -x/j +c/x/j",
+            "mv a b; mv b/sub c; mkdir -p a/sub": "-a/sub/key +b/sub/key -b/sub/key +c/key",
+            "mv a b; ln -sfn j b/sub/key": "-a/sub/key -b/sub/key",
+            "mv a $OUT/a; mv $OUT/a/sub $OUT/sub; rm $OUT/sub/key": "-a/sub/key",
+            "exchange a x; rm x/sub/key": "-a/sub/key +a/j -x/j -x/sub/key",
+        }
+        exchange = ("import ctypes, sys; "
+                    "sys.exit(ctypes.CDLL(None).renameat2(-100, b'$1', -100, b'$2', 2))")
         hook = self.webhook()
-        self.put("a/b/key")
+        gateway = self.enterContext(self.gateway(hook))
+        self.configure(gateway, hook.rule())
+        outside = s3test.MOUNTED_BUCKETS.parent / self.bucket
+        outside.mkdir()
+        expected = set()
+        for n in range(len(cases)):
+            for key in f"{n}/a/sub/key", f"{n}/x/j":
+                self.put(key)
+                expected.add(f"Put {key}")
+        hook.wait_for(*expected)
+        with paused(gateway, hook):
+            for n, (commands, events) in enumerate(cases.items()):
+                s3test.run("bash", "-ec", f'exchange() {{ python3 -c "{exchange}"; }}; {commands}',
+                           cwd=self.directory / str(n), env=os.environ | {"OUT": str(outside)})
+                expected |= {f"{'Put' if event[0] == '+' else 'Delete'} {n}/{event[1:]}"
+                             for event in events.split()}
+        self.put("end")
+        hook.wait_for("Put end")
+        hook.wait_for(*expected)
+        self.assertEqual((set(hook.events()) ^ expected, hook.n_gaps), ({"Put end"}, 0))
+
+    def test_a_large_directory_changes_after_its_move(self):
+        hook = self.webhook()
+        (self.directory / "a").mkdir()
+        names = [f"{n:04}" for n in range(1100)]
+        for name in names:
+            (self.directory / "a" / name).touch()
+        gateway = self.enterContext(self.gateway(hook))
+        self.configure(gateway, hook.rule(["s3:ObjectRemoved:*"], prefix="a/", suffix="0"))
+        self.put("a/first0")
+        self.delete("a/first0")
+        hook.wait_for("Delete a/first0")
+        with paused(gateway, hook):
+            moved = (self.directory / "a").rename(self.directory / "b")
+            for name in names[::20]:
+                (moved / name).rename(moved / f"{name}-0")
+        self.put("a/last0")
+        self.delete("a/last0")
+        expected = [f"Delete a/{name}" for name in [*names[::10], "first0", "last0"]]
+        hook.wait_for(*expected)
+        self.assertCountEqual(hook.events(), expected)
+
+    def test_a_conversion_after_a_move_is_a_gap(self):
+        hook = self.webhook()
+        self.put("a/key")
         with self.gateway(hook) as gateway:
             self.configure(gateway, hook.rule())
-        outside = (self.directory / "a").rename(s3test.MOUNTED_BUCKETS.parent / self.bucket)
-        (outside / "b").rename(outside / "c")
-        shutil.rmtree(outside)
+        moved = (self.directory / "a").rename(self.directory / "b")
+        gabion("volume", "convert", moved, "--yes")
         with self.gateway(hook):
             wait_until(lambda: hook.n_gaps, "the gap is reported")
 

@@ -1,17 +1,25 @@
 """Seeded random changes through several mounts. A name is never used again after its removal, and
 an open file gets only new names."""
+import collections
 import itertools
 import os
 import random
 
-from event_followers import DIRECTORY, END, scan
+from event_followers import DIRECTORY, END, scan, stamped
 
 chance = random.Random(os.environ.get("SEED", 1))
 numbers = itertools.count()
+journal = collections.deque(maxlen=20000)  # of open files and faults, to explain a failure
 
 
 def content():
     return chance.randbytes(chance.choice([10, 100, 1000, 20000])) + END
+
+
+def open_to_append(path, flags=0):
+    descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | flags)
+    journal.append(stamped(f"OPENED {path} as {descriptor}"))
+    return descriptor
 
 
 class Changes:
@@ -45,7 +53,7 @@ class Changes:
 
     def begin(self):
         root, path = chance.choice(self.roots), self.new_name()
-        self.writing[path] = [os.open(root / path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)]
+        self.writing[path] = [open_to_append(root / path, os.O_CREAT)]
         if root in self.roots[1:2]:
             self.local.add(self.writing[path][0])
         os.write(self.writing[path][0], b"the beginning")
@@ -57,7 +65,7 @@ class Changes:
             path, descriptors = chance.choice(list(self.writing.items()))
             if len(descriptors) < 3 and chance.random() < 0.5 and descriptors[0] not in self.local:
                 root = chance.choice(self.roots[::2])
-                descriptors.append(os.open(root / path, os.O_WRONLY | os.O_APPEND))
+                descriptors.append(open_to_append(root / path))
             os.write(descriptors[-1], b"more")
             if chance.random() < 0.3:
                 os.fsync(descriptors[-1])
@@ -72,6 +80,7 @@ class Changes:
                 self.files.append(path)
                 if chance.random() < 0.5:  # the close has nothing left to commit
                     os.fsync(descriptor)
+            journal.append(stamped(f"CLOSING {path} as {descriptor}"))
             os.close(descriptor)
             self.local.discard(descriptor)
 
@@ -158,6 +167,8 @@ class Changes:
         for i in range(n):
             self.step()
             if i == at:
+                journal.append(stamped("beginning the fault"))
                 fault()
+                journal.append(stamped("after the fault"))
         while self.writing:
             self.close()

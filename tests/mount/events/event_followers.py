@@ -11,11 +11,16 @@ import select
 import struct
 import subprocess
 import threading
+import time
 import urllib.parse
 from pathlib import Path
 
 END = b"<end>"  # of every finished file
 DIRECTORY = "directory"
+
+
+def stamped(text):
+    return f"{time.time() % 1000:.3f} {text}"
 
 
 def read(path):
@@ -73,7 +78,7 @@ class Follower:
 
     def note(self, kind, path):
         self.n_events += 1
-        self.history.append(f"{kind} {path}")
+        self.history.append(stamped(f"{kind} {path}"))
         if ".gabion-" in path:
             self.faults.append(f"{kind} of the temporary name {path}")
 
@@ -92,7 +97,7 @@ class Follower:
         if content is not None:
             self.copy[path] = content
             if is_finished and not content.endswith(END):
-                self.faults.append(f"took {path} with {len(content)} bytes, unfinished")
+                self.faults.append(stamped(f"took {path} with {len(content)} bytes, unfinished"))
 
     def enter(self, path):
         """Called before a directory is listed."""
@@ -104,7 +109,7 @@ class Follower:
 
     def rescan(self, path=""):
         self.n_gaps += 1
-        self.history.append(f"gap {path}")
+        self.history.append(stamped(f"gap {path}"))
         self.take_tree(path)
 
     def differences(self, tree):

@@ -16,7 +16,7 @@ from pathlib import Path
 import boto3
 import botocore.config
 
-from event_changes import Changes, chance, content, numbers
+from event_changes import Changes, chance, content, journal, numbers
 from event_followers import END, Inotify, Watch, Webhook, scan
 from forms import sized
 
@@ -170,8 +170,9 @@ def wait_until(condition, explain):
 def describe(follower, paths):
     names = {name for path in paths[:3] for name in path.split("/")[-2:]}
     with follower.lock:
-        events = [line for line in follower.history
-                  if line == "gap " or names & {word.split("/")[-1] for word in line.split()}]
+        events = [line for line in sorted(follower.history + list(journal))
+                  if line.endswith(("gap ", "fault"))
+                  or names & {word.split("/")[-1] for word in line.split()}]
     shown = {path: path in follower.copy for path in paths[:10]}
     return f"{type(follower).__name__}, which has {shown}, after {events[-40:]}"
 

@@ -280,7 +280,7 @@ static void change_flags(const struct calls *calls, const struct name *name)
     if (!exact_can_open(inode)) {
         return;
     }
-    inode->was_read |= S_ISREG(inode->mode);
+    inode->was_read = true; /* posix.md: an open may count as a read */
     fd = MUST(episode, sys_open(calls->program, name->path, O_RDONLY, 0));
     if (EXPECT(episode, sys_get_flags(calls->program, fd), (int)inode->flags) <
         0) {
