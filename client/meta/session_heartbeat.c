@@ -122,17 +122,15 @@ static void fill_beat(struct session *session,
         shard->beat_number = number;
         shard->orphans_seen = 0;
         shard->n_held = 0;
+        shard->beat_serial = 1;
         shard->wants_known = true;
     }
     forget_closed(session, shard);
-    beat->request =
-        HEARTBEAT_REQUEST(.shard = index, .session = number,
-                          .replaces = shard->beat_before,
-                          .orphans_seen = shard->orphans_seen,
-                          .held = shard->held, .n_held = shard->n_held,
-                          .known = shard->wants_known
-                                       ? list_known(session, known)
-                                       : NULL);
+    beat->request = HEARTBEAT_REQUEST(
+            .shard = index, .session = number, .serial = ++shard->beat_serial,
+            .replaces = shard->beat_before, .orphans_seen = shard->orphans_seen,
+            .held = shard->held, .n_held = shard->n_held,
+            .known = shard->wants_known ? list_known(session, known) : NULL);
     beat->may_combine = shard->may_combine;
     if (index == 0 && session->config.report != NULL) {
         beat->request.report =

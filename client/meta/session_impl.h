@@ -97,6 +97,7 @@ struct session_shard {
     /* Guarded by beat_lock. */
     uint64_t beat_number REBUILT; /* session that the members below refer to */
     uint64_t beat_before HINT;    /* the lost session before it; 0: none */
+    uint64_t beat_serial REBUILT; /* HeartbeatRequest.serial of the last */
     uint64_t orphans_seen CACHED; /* highest orphan number processed */
     uint64_t *held CACHED;        /* owned: unlinked inodes reported as open */
     size_t n_held CACHED;

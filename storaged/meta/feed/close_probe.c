@@ -17,6 +17,7 @@
 struct question {
     LIST_ENTRY(question) link;
     uint64_t session;
+    uint64_t serial; /* of the heartbeat whose reply has asked it */
     int64_t asked_ms;
     bool is_answered; /* the files that are left have been closed */
     size_t n;
@@ -77,6 +78,8 @@ static struct question *find_open_locked(struct close_probe *probe,
     return question;
 }
 
+/* Neither a new process of the mount nor a delayed heartbeat has seen the
+ * question, so their `held` says nothing about its files. */
 static void take_answer(struct close_probe *probe,
                         const Gabion__HeartbeatRequest *request)
 {
@@ -84,7 +87,8 @@ static void take_answer(struct close_probe *probe,
     struct question *question = find_open_locked(probe, request->session);
     size_t n = 0;
 
-    if (question == NULL) {
+    if (question == NULL ||
+        (request->serial != 0 && request->serial != question->serial + 1)) {
         return;
     }
     for (size_t i = 0; i < question->n; i++) {
@@ -159,6 +163,7 @@ size_t close_probe_heartbeat(struct close_probe *probe,
         return 0;
     }
     question->session = request->session;
+    question->serial = request->serial;
     question->asked_ms = clock_mono_ms();
     if (SHARD_QUERY(shard, read_unheld, request, question) != 0) {
         question->n = 0;

@@ -124,6 +124,14 @@ check_two_writers() {
         sync "$mnt/shared/$name"
         is_still_open $name
     done
+    # Every 2 s the shard asks the other mount about its files, and gets the answer 0.5 s later.
+    for _ in {1..16}; do
+        "$build/fusefs/gabion-fusefs" --upgrade "$other" >/dev/null 5>&- 6>&-
+        sleep 0.2
+    done
+    touch "$mnt/shared/after-upgrades"
+    has_event "close-write after-upgrades"
+    ! grep -E "close-write (new|emptied)" "$work/events" || fail "an upgrade has closed a file"
     end_watch gap
 
     gabion watch /shared --cursor "$work/cursor" --once

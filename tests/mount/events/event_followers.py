@@ -20,7 +20,7 @@ DIRECTORY = "directory"
 
 
 def stamped(text):
-    return f"{time.time() % 1000:.3f} {text}"
+    return f"{time.time():.3f} {text}"
 
 
 def read(path):
