@@ -109,7 +109,7 @@ ROW(COMMIT_WRITES, commit_writes, apply_commit_writes, \
     TRAITS(OP_BY_LEADER /* see inline_copy.h */ | OP_MERGES | OP_FREES), \
     LEVEL(level_of_commit(body)), VALIDATE(validate_commit(body, msg)), \
     SPACE(room_for_commit(body)), AFTER(NULL), \
-    HISTORY(room_for_commit(body) == 0 ? KEEPS_REMOVED : KEEPS_CHANGED), LOCKS(0), \
+    HISTORY(kept_by_commit(body)), LOCKS(0), \
     INODES(body->n_file, body->file[i]->ino), REALM(are_own_objects(body)), HOME(0), \
     SLOTS(slot_check_files(apply->db, body)), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(confine_commit(authorizer, body, why)), \

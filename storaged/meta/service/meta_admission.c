@@ -126,6 +126,23 @@ static enum kept_rows kept_by_retention(const Gabion__SetRetention *op)
                : KEEPS_REMOVED;
 }
 
+static bool changes_nothing(const Gabion__FileWrite *file)
+{
+    return file->n_extent + file->n_hole + file->n_preallocated == 0 &&
+           file->end == 0 && !file->sets_size && file->set == NULL &&
+           file->mtime_ns == 0 && file->ctime_ns == 0;
+}
+
+/* With an empty commit, a mount asks for the state of a file whose data is in
+ * doubt. It cannot stat or read the file without the reply. */
+static enum kept_rows kept_by_commit(const Gabion__CommitWrites *op)
+{
+    if (op->n_object == 0 && op->n_file == 1 && changes_nothing(op->file[0])) {
+        return 0;
+    }
+    return room_for_commit(op) == 0 ? KEEPS_REMOVED : KEEPS_CHANGED;
+}
+
 static enum kept_rows kept_rows_of(const Gabion__Op *op)
 {
     OP_RETURN_CELL(OP_CLIENT_ROWS, HISTORY, 0);

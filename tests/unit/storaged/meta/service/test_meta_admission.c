@@ -1,4 +1,5 @@
-/* How much of a full disk's reserve object locks and seals may use. */
+/* How much of a full disk's reserve object locks, seals and empty commits may
+ * use. */
 #include <errno.h>
 #include <sys/statvfs.h>
 
@@ -108,6 +109,32 @@ START_TEST(sealing_leaves_room_to_unseal)
 }
 END_TEST
 
+/* A mount needs the reply before it can stat or read a file whose last commit
+ * is in doubt. */
+START_TEST(an_empty_commit_needs_no_room)
+{
+    Gabion__CommitWrites body = GABION__COMMIT_WRITES__INIT;
+    Gabion__FileWrite file = GABION__FILE_WRITE__INIT;
+    Gabion__FileWrite *files[] = { &file };
+    struct mount mount = mount_open();
+    struct op_box box;
+
+    file.ino = mount_create(&mount, "a");
+    body.file = files;
+    body.n_file = 1;
+    restart(RESERVE / 32, true);
+    for (int truncates = 0; truncates <= 1; truncates++) {
+        op_init(&box, mount.session, ++mount.sequence);
+        box.op.body_case = GABION__OP__BODY_COMMIT_WRITES;
+        box.op.commit_writes = &body;
+        file.sets_size = truncates;
+        ck_assert_int_eq(fixture_submit_op(&box, NULL),
+                         truncates ? -ENOSPC : 0);
+    }
+    free_bytes = 0;
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("meta_admission");
@@ -117,6 +144,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, locks_leave_only_the_last_reserve, 0, 2);
     tcase_add_test(tcase, sealing_leaves_room_to_unseal);
+    tcase_add_test(tcase, an_empty_commit_needs_no_room);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
