@@ -112,6 +112,7 @@ static void verify_and_remove(void)
     struct mount *fresh;
 
     begin_phase("verification", 0);
+    listeners_await_closes();
     for (unsigned i = 0; i < mounts_count(); i++) {
         unmount(mounts_get(i));
     }

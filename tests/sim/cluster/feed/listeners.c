@@ -15,6 +15,7 @@
 #define CURSOR_FILE      "/cursor"
 #define POLL_NS          (20 * MILLISECOND)
 #define LIMIT_NS         (60 * SECOND) /* to start or catch up without faults */
+#define PROBE_NS         (11 * SECOND) /* two heartbeats of an idle mount */
 #define EXIT_UNREACHABLE 2
 
 struct listener {
@@ -289,6 +290,15 @@ void listeners_stop(void)
     for (unsigned i = 0; i < n_listeners; i++) {
         process_kill(listeners[i].process);
         read_output(&listeners[i]);
+    }
+}
+
+/* A mount with a lease holds back another's close of that file until it has
+ * answered the shard. An unmount before that gives a gap, as watch.md says. */
+void listeners_await_closes(void)
+{
+    if (n_listeners > 0) {
+        thread_sleep(PROBE_NS);
     }
 }
 

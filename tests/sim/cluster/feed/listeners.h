@@ -13,6 +13,10 @@ void listeners_disturb(void);
 
 /* Kill them. From now on they run only with --once. */
 void listeners_stop(void);
+
+/* Before the mounts are unmounted: let them answer the shards' questions. */
+void listeners_await_closes(void);
+
 void listeners_catch_up(void);
 
 /* The metadata has been restored, which each must notice. */
