@@ -26,7 +26,8 @@ refuses() {
 
 export GIT_CONFIG_GLOBAL=/dev/null
 git init -q "$work/source" 2>/dev/null
-tar -cC "$top" scripts/release tests/releases $hashes common/feature.h meson.build packaging/{debian/changelog,gabion.spec,kubernetes} |
+tar -cC "$top" scripts/release tests/releases $hashes common/feature.h meson.build docs/upgrading.md \
+    packaging/{debian/changelog,gabion.spec,kubernetes} |
     tar -xC "$work/source"
 cd "$work/source"
 sed -i "s/^  version: .*/  version: '99.0.0',/" meson.build
@@ -43,11 +44,13 @@ refuses "must end with '99.0.0 COMMIT 99'"
 sed -i '$s/98$/99/' tests/releases/list
 refuses "tests/releases/99.0.0.tar.xz is missing"
 cp tests/releases/{0.5.0,99.0.0}.tar.xz
+refuses "docs/upgrading.md has no row for 99.0.0"
+tail -n 1 tests/releases/list | sed 's/ / | /g; s/.*/| & |/' >>docs/upgrading.md
 echo >>common/feature.h
 refuses "the programs have changed since"
 git checkout -q HEAD~ common/feature.h
 commit
-scripts/release "$work/out" >"$work/said" 2>&1 || fail "a complete release is refused"
+(cd "$work" && source/scripts/release out) >"$work/said" 2>&1 || fail "a complete release is refused"
 (cd "$work/out" && sha256sum --quiet -c SHA256SUMS)
 tar -tf "$work/out/gabion-99.0.0.tar.xz" gabion-99.0.0/tests/releases/99.0.0.tar.xz >/dev/null
 [ -z "$(git tag)" ] || fail "a tag is made without --tag"
@@ -62,6 +65,8 @@ git tag v0.2 "$(git rev-list -1 --skip=1 HEAD -- common/feature.h)"
 refuses "the tag v0.2 has other programs" --tag
 [ "$(git tag)" = v0.2 ] || fail "a refused release has left tags"
 git tag -d v0.2 >/dev/null
+scripts/release --tag >"$work/said" 2>&1 || fail "the earlier releases are not tagged"
+[ -z "$(git tag --list v99.0.0)" ] || fail "the release is tagged on a commit that cannot make its tarball"
 for _ in first again; do
     scripts/release "$work/out" --tag >"$work/said" 2>&1 || fail "a release is not tagged"
 done
