@@ -25,7 +25,8 @@ struct cursor {
  * begin with or, with `at_end`, end with; 0 if there is none. */
 static size_t space_length(const char *text, size_t length, bool at_end)
 {
-    /* After ASCII: U+00A0, U+200B, U+202F and U+FEFF. */
+    /* After ASCII: U+00A0, U+200B, U+202F and U+FEFF. The keys of stored
+     * backups depend on this list (stream_file.c), so it must not change. */
     static const char *const spaces[] = {
         " ",        "\t",           "\r",           "\n",
         "\xc2\xa0", "\xe2\x80\x8b", "\xe2\x80\xaf", "\xef\xbb\xbf"

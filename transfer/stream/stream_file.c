@@ -8,6 +8,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/config.h"
 #include "common/config/text_file.h"
 #include "common/crypto/digest.h"
 #include "common/text/utf8.h"
@@ -103,36 +104,15 @@ struct stream_source stream_file_source(struct stream_file *file)
     return (struct stream_source){ read_some, file };
 }
 
-static bool is_blank(char byte)
-{
-    return byte == ' ' || byte == '\t' || byte == '\n';
-}
-
 static bool is_text(const struct text_file *file)
 {
     for (size_t i = 0; i < file->size; i++) {
-        if ((uint8_t)file->text[i] < ' ' && !is_blank(file->text[i])) {
+        if ((uint8_t)file->text[i] < ' ' && file->text[i] != '\t' &&
+            file->text[i] != '\n') {
             return false;
         }
     }
     return utf8_is_valid(file->text);
-}
-
-/* Hash the text without the blanks around it. Blanks stay where the secret
- * would otherwise be too short. */
-static int hash_text(const struct text_file *file,
-                     uint8_t ret_digest[STREAM_DIGEST_SIZE])
-{
-    const char *text = file->text;
-    size_t size = file->size;
-
-    for (; size > KEY_SIZE_MIN && is_blank(text[0]); size--) {
-        text++;
-    }
-    while (size > KEY_SIZE_MIN && is_blank(text[size - 1])) {
-        size--;
-    }
-    return digest_compute(DIGEST_SHA256, text, size, ret_digest);
 }
 
 /* Final line ends do not count, since a copy of a key may gain or lose them. */
@@ -145,6 +125,19 @@ static int hash_bytes(const char *bytes,
         size--;
     }
     return digest_compute(DIGEST_SHA256, bytes, size, ret_digest);
+}
+
+/* Hash the text without the white space around it, unless the secret would then
+ * be too short. */
+static int hash_text(const struct text_file *file,
+                     uint8_t ret_digest[STREAM_DIGEST_SIZE])
+{
+    const char *text = file->text;
+    size_t size = config_trim(&text, file->size);
+
+    return size >= KEY_SIZE_MIN
+               ? digest_compute(DIGEST_SHA256, text, size, ret_digest)
+               : hash_bytes(file->text, file->size, ret_digest);
 }
 
 static int derive_key(const char *bytes,

@@ -200,6 +200,7 @@ static const struct key_file edited_files[] = {
     FILE_OF(SECRET " "),
     FILE_OF(SECRET "\r\n\t"),
     FILE_OF("\n " SECRET),
+    FILE_OF("\u200b" SECRET "\u00a0\u202f\ufeff"),
     FILE_OF("\xef\xbb\xbf" SECRET),
     FILE_OF(u"\ufeff" SECRET "\r\n"),
 };
