@@ -14,18 +14,6 @@
 /* Two heartbeats are overdue, or one of an idle mount. */
 #define UNRESPONSIVE_MS 7000u
 
-/* Replace the control characters of ASCII, and those of Latin-1 in UTF-8. */
-static void make_printable(char *text)
-{
-    for (unsigned char *c = (unsigned char *)text; *c != '\0'; c++) {
-        if (c[0] == 0xc2 && c[1] >= 0x80 && c[1] < 0xa0) {
-            c[0] = c[1] = '?';
-        } else if (*c < ' ' || *c == 0x7f) {
-            *c = '?';
-        }
-    }
-}
-
 /* Errors: -ENOMEM */
 static int complete(Gabion__MountInfo *mount)
 {
@@ -37,13 +25,13 @@ static int complete(Gabion__MountInfo *mount)
         gabion__mount_report__init(mount->report);
         mount->report->id = mount->session;
     }
-    make_printable(mount->host);
-    make_printable(mount->identity);
-    make_printable(mount->address);
-    make_printable(mount->report->version);
-    make_printable(mount->report->location);
+    err_sanitize(mount->host);
+    err_sanitize(mount->identity);
+    err_sanitize(mount->address);
+    err_sanitize(mount->report->version);
+    err_sanitize(mount->report->location);
     for (size_t i = 0; i < mount->report->n_mapped; i++) {
-        make_printable(mount->report->mapped[i]->path);
+        err_sanitize(mount->report->mapped[i]->path);
     }
     return 0;
 }

@@ -1,12 +1,17 @@
 #include "common/terminal/path_print.h"
 
+#include "common/text/utf8.h"
+
 void path_print(const char *path, FILE *file)
 {
-    for (const char *c = path; *c != '\0'; c++) {
-        if ((unsigned char)*c < ' ' || *c == 0x7f || *c == '\\') {
-            (void)fprintf(file, "\\%03o", (unsigned)(unsigned char)*c);
-        } else {
-            (void)fputc(*c, file);
+    while (*path != '\0') {
+        size_t n_escaped = *path == '\\' ? 1 : utf8_control_size(path);
+
+        if (n_escaped == 0) {
+            (void)fputc(*path++, file);
+        }
+        for (; n_escaped > 0; n_escaped--) {
+            (void)fprintf(file, "\\%03o", (unsigned)(unsigned char)*path++);
         }
     }
 }

@@ -73,13 +73,11 @@ static int flush(FILE *file, struct errmsg *msg)
 static void print_escaped(const char *text, char separator, FILE *file)
 {
     while (*text != '\0') {
-        unsigned char first = (unsigned char)text[0];
         size_t size = utf8_char_size(text);
-        bool is_control = first < ' ' || first == 0x7f ||
-                          (first == 0xc2 && (unsigned char)text[1] < 0xa0);
 
-        if (size == 0 || is_control || *text == '\\' || *text == separator) {
-            (void)fprintf(file, "\\%03o", first);
+        if (size == 0 || utf8_control_size(text) > 0 || *text == '\\' ||
+            *text == separator) {
+            (void)fprintf(file, "\\%03o", (unsigned char)*text);
             text++;
         } else {
             (void)fwrite(text, 1, size, file);

@@ -98,8 +98,8 @@ class Policies(Case):
             self.assertIn(cause, result.stderr)
 
     def test_the_list_of_users_has_no_control_characters(self):
-        s3test.new_user("--path", "/odd-\x1b[31m")
-        self.assertIn(" /odd-\\033[31m ", user_command("list"))
+        s3test.new_user("--path", "/odd-\x1b[31m\x9b31mé")
+        self.assertIn(" /odd-\\033[31m\\302\\23331mé ", user_command("list"))
 
 
 class Keys(Case):

@@ -114,8 +114,11 @@ static void print_text(const struct archive_send_config *config,
     }
     (void)fputs(result->sent_size > 0 ? "stored " : "already stored ", stdout);
     path_print(config->send->path, stdout);
-    (void)printf("@%s in %s: %s, %s", config->send->snapshot->name,
-                 config->store->location, size_text(result->size).text,
+    (void)putchar('@');
+    path_print(config->send->snapshot->name, stdout);
+    (void)fputs(" in ", stdout);
+    path_print(config->store->location, stdout);
+    (void)printf(": %s, %s", size_text(result->size).text,
                  *result->base != '\0' ? "incremental since " : "full");
     path_print(result->base, stdout);
     (void)putchar('\n');
@@ -590,8 +593,9 @@ static int forget(struct backup_run *work)
         json_put(&object, "location", json_text(record->location));
         json_print(object, stdout);
     } else if (rc == 0) {
-        (void)printf("forgot %s; its backups are unchanged\n",
-                     record->location);
+        (void)fputs("forgot ", stdout);
+        path_print(record->location, stdout);
+        (void)puts("; its backups are unchanged");
     }
     return rc;
 }

@@ -64,11 +64,10 @@ static int find_backup(struct retrieval *work)
     for (const struct backup *backup = work->backup; backup != NULL;
          backup = backup->base) {
         if (backup->is_repaired) {
+            (void)fputs("gabion: warning: ", stderr);
+            path_print(archive->store->location, stderr);
             (void)fprintf(
-                stderr,
-                "gabion: warning: %s/%s is damaged or missing, which costs no "
-                "file\n",
-                archive->store->location,
+                stderr, "/%s is damaged or missing, which costs no file\n",
                 manifest_name(backup->manifest.id, MANIFEST_COMPLETE).text);
         }
     }

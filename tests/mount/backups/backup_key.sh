@@ -59,3 +59,6 @@ opens new plain
 echo fourth >>"$mnt/home/file"
 store new plain | contains incremental || fail "the plain file adds no increment"
 opens new edited
+
+echo "a location with a control character"
+store $'odd\e[31m' plain | contains 'odd.033.31m: ' || fail "the location is not escaped"
