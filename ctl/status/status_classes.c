@@ -55,6 +55,8 @@ void status_classes_print(const struct cluster_status *status, FILE *file)
     for (size_t i = 0; i < list.n; i++) {
         print_class(&list.classes[i], file);
     }
+    (void)fputs("A host counts here only with its disks of that class.\n",
+                file);
 }
 
 static json_t *class_json(const struct class_status *sum)

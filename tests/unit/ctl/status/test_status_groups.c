@@ -80,7 +80,8 @@ START_TEST(each_class_has_its_space_and_tolerance)
     text = scene_print(SCENE_TEXT);
     CHECK_HAS(text, "\nssd         3     3   54.6 TiB   13.6 TiB   40.9 TiB  1 "
                     "node, 1 host    20.5 TiB as copies:2\n");
-    CHECK_HAS(text, "81.9 TiB  2 nodes, 1 host   54.6 TiB as ec:4+2\n");
+    CHECK_HAS(text, "81.9 TiB  2 nodes, 1 host   54.6 TiB as ec:4+2\n"
+                    "A host counts here only with its disks of that class.");
     ck_assert_int_eq(scene.n_losable, 1);
 
     /* No copy is on a hard disk, although the main table would have some. */
