@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from benchmark.options import positive
+from benchmark.options import build_folder, positive
 from benchmark.report import Results, rounded
 from benchmark.s3.bucket import Bucket
 from benchmark.s3.connection import TIMEOUT_SECONDS, Failure
@@ -33,6 +33,8 @@ def parse_arguments() -> argparse.Namespace:
     add("--minio", type=Path, metavar="PROGRAM", help="also measure this minio program, with 4+2")
     add("--build", type=Path, default=TOP / "build",
         help="measure this build folder of Gabion instead of building")
+    add("--baseline", type=build_folder, metavar="BUILD",
+        help="also measure this build folder of Gabion")
     add("--only", nargs="+", choices=WORKLOADS, default=WORKLOADS, help="workloads to run")
     add("--rounds", type=positive, default=3, help="default: %(default)s")
     add("--size", type=positive, default=1024, metavar="MIB",
@@ -69,6 +71,8 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     run("ip", "link", "set", "lo", "up")
     servers = {"Gabion": partial(gabion, arguments.build.resolve())}
+    if arguments.baseline:
+        servers["baseline"] = partial(gabion, arguments.baseline)
     if arguments.minio:
         servers["MinIO"] = partial(minio, arguments.minio.absolute())
     results = Results(list(servers))
