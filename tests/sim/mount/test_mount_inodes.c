@@ -1,4 +1,4 @@
-/* Deferred changes of inodes (client/lease/lease_files.c), on simulated mounts.
+/* Deferred changes of inodes (client/lease/lease_defer.c), on simulated mounts.
  * Programs change their own files in every way, now on one mount and now on the
  * other, and compare what either mount shows with a model. Leaders die and
  * replies get lost meanwhile.
