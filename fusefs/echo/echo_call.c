@@ -136,14 +136,14 @@ static int attach(struct caller *caller, struct echo_call *call)
 /* A remount drops the unused entries of a filesystem. */
 static int shrink(int root)
 {
-    int context = checked(fspick(root, "", FSPICK_EMPTY_PATH));
-    int rc;
+    int context = checked(syscall(SYS_fspick, root, "", FSPICK_EMPTY_PATH));
+    int rc = context;
 
-    if (context < 0) {
-        return context;
+    if (context >= 0) {
+        rc = checked(syscall(SYS_fsconfig, context, FSCONFIG_CMD_RECONFIGURE,
+                             NULL, NULL, 0));
+        (void)close(context);
     }
-    rc = checked(fsconfig(context, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0));
-    (void)close(context);
     return rc;
 }
 
