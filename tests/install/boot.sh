@@ -122,7 +122,7 @@ inside sh -euc 'mkdir -p /srv/disk2 /srv/ssd /home/disk3
 gabion disk add /srv/disk2 --metadata /srv/ssd
 test -e /srv/disk2/superblock
 systemctl stop gabion-storaged@2
-gabion disk replace 2 /home/disk3
+gabion disk replace 2 /home/disk3 --yes # some files may not have their second copy yet
 test -e /home/disk3/superblock
 systemctl is-enabled gabion-storaged@2' >"$work/said" 2>&1 || fail "the units of other disks"
 
