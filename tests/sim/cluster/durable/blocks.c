@@ -58,7 +58,7 @@ struct store *promise_open_store(const char *dir, const char *index_path)
     store->opened = promise_mark();
     for (struct stored_record *r = records_unkept(store); r != NULL;
          r = r->next_unkept) {
-        r->is_erased = !record_is_readable(r);
+        r->is_erased = !record_is_readable(r) && !record_has_kept_bytes(r);
         r->acknowledged = r->type == STORED_BLOCK ? r->written : 0;
         r->writer = NULL;
     }

@@ -218,6 +218,13 @@ bool record_was_kept(struct stored_record *record)
     return true;
 }
 
+bool record_has_kept_bytes(const struct stored_record *record)
+{
+    return !record->is_erased &&
+           record->end <= record->segment->file->stored_size &&
+           load(record, kept_read).bytes != NULL;
+}
+
 bool record_is_readable(const struct stored_record *record)
 {
     return !record->is_erased && record->end <= record->segment->file->size &&

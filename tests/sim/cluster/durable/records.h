@@ -81,6 +81,10 @@ struct stored_record *records_unkept(struct store *store);
 /* Whether it is kept, or was until its erasure. Damage does not count. */
 bool record_was_kept(struct stored_record *record);
 
+/* Whether its bytes are synced, even if its segment's name is not. Damage that
+ * has come later does not count. */
+bool record_has_kept_bytes(const struct stored_record *record);
+
 /* Whether a process could read it, kept or not. */
 bool record_is_readable(const struct stored_record *record);
 
