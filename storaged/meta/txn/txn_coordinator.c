@@ -291,14 +291,19 @@ bool txn_coordinator_is_cross_shard(const struct txn_coordinator *c,
 }
 
 /* Let a retry take the place of its request in progress, if any. Two batches
- * for the same ops would block each other. */
+ * for the same ops would block each other. An error leaves no record, so an op
+ * that fails more slowly than the client retries would never get its reply. */
 static bool take_over(struct txn_coordinator *c,
                       Gabion__Op *const *ops,
                       size_t n_ops,
                       void *cookie)
 {
     for (struct txn_op *old = c->client_ops; old != NULL; old = old->next) {
-        if (old->is_stated && old->op->session == ops[0]->session &&
+        bool is_same_remote = old->is_remote && old->op->sequence != 0 &&
+                              old->op->body_case == ops[0]->body_case;
+
+        if ((old->is_stated || is_same_remote) &&
+            old->op->session == ops[0]->session &&
             old->op->sequence == ops[0]->sequence &&
             old->request->n_op <= n_ops &&
             old->request->op[old->request->n_op - 1]->sequence ==
@@ -313,6 +318,9 @@ static bool take_over(struct txn_coordinator *c,
     }
     return false;
 }
+
+/* An op that is planned a second time takes about so many. */
+#define TIMEOUT_ROUND_TRIPS 12
 
 int txn_coordinator_start(struct txn_coordinator *c,
                           int64_t now_ms,
@@ -345,7 +353,8 @@ int txn_coordinator_start(struct txn_coordinator *c,
     }
     client_op->op = client_op->request->op[0];
     client_op->cookie = cookie;
-    client_op->deadline_ms = now_ms + TXN_TIMEOUT_MS;
+    client_op->deadline_ms =
+        now_ms + TXN_TIMEOUT_MS + TIMEOUT_ROUND_TRIPS * txn_round_trip_ms(c);
     client_op->is_remote =
         was_refused == ERR_CROSS_SHARD || txn_is_remote(client_op->op, &c->map);
     client_op->next = c->client_ops;

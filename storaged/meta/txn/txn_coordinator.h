@@ -29,7 +29,7 @@
 /* Timeouts, in milliseconds. */
 #define TXN_RESEND_MS  500   /* resend a request that has no reply, at first */
 #define TXN_PREPARE_MS 10000 /* abort a transaction not yet prepared */
-#define TXN_TIMEOUT_MS 20000 /* fail an op with -ETIMEDOUT */
+#define TXN_TIMEOUT_MS 20000 /* fail an op, if round trips are short */
 #define TXN_SCAN_MS    1000  /* interval between database scans */
 #define TXN_ORPHAN_MS  10000 /* a committed part finishes itself */
 #define TXN_LINGER_MS  1000  /* a record waits for an entry to be removed by */

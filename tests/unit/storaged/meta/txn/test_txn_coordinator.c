@@ -1,5 +1,7 @@
-/* What a new leader does about the transactions in its database. The simulator
- * in tests/sim/shard covers the rest, but has no shared leases. */
+/* What a new leader does about the transactions in its database, and what
+ * becomes of slow ops. The simulator in tests/sim/shard covers the rest, but
+ * has no shared leases. */
+#include <errno.h>
 #include <stdlib.h>
 
 #include <check.h>
@@ -73,12 +75,87 @@ START_TEST(a_committed_batch_is_finished_after_its_status)
 }
 END_TEST
 
+#define ROUND_TRIP_MS 1500
+
+static void ignore_call(void *context,
+                        uint64_t tag,
+                        uint32_t shard,
+                        const Gabion__TxnRequest *request)
+{
+    (void)context, (void)tag, (void)shard, (void)request;
+}
+
+static void store_rc(void *context,
+                     void *cookie,
+                     int rc,
+                     Gabion__OpResult *const *results,
+                     size_t n)
+{
+    (void)context, (void)results, (void)n;
+    *(int *)cookie = rc;
+}
+
+static int list_nothing(void *context, struct txn_records *ret_records)
+{
+    (void)context;
+    *ret_records = (struct txn_records){ .n_txns = 0 };
+    return 0;
+}
+
+static uint32_t shard_by_number(void *context, uint64_t ino)
+{
+    (void)context;
+    return (uint32_t)ino;
+}
+
+static uint32_t long_round_trip_ms(void *context)
+{
+    (void)context;
+    return ROUND_TRIP_MS;
+}
+
+/* A shard does not remember an error. If each retry began again, an op that
+ * takes longer to fail than a mount waits for one attempt would never end. */
+START_TEST(a_retry_continues_a_slow_op)
+{
+    static const struct txn_host host = { .call = ignore_call,
+                                          .answer = store_rc,
+                                          .list = list_nothing,
+                                          .shard_of = shard_by_number,
+                                          .round_trip_ms = long_round_trip_ms };
+    Gabion__Link link = GABION__LINK__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op *ops[] = { &op };
+    struct txn_coordinator *c;
+    int rcs[3] = { 0 };
+
+    link.ino = OTHER_SHARD;
+    link.parent = OWN_SHARD;
+    op.session = 1;
+    op.body_case = GABION__OP__BODY_LINK;
+    op.link = &link;
+    ck_assert_int_eq(txn_coordinator_new(OWN_SHARD, &host, NULL, &c), 0);
+    txn_coordinator_lead(c, 0);
+    for (size_t i = 0; i < 3; i++) {
+        op.sequence = i < 2 ? 1 : 2;
+        ck_assert_int_eq(txn_coordinator_start(c, 0, ops, 1, 0, &rcs[i]), 0);
+    }
+    ck_assert_int_eq(rcs[0], -ETIMEDOUT);
+    txn_coordinator_tick(c, TXN_TIMEOUT_MS + ROUND_TRIP_MS);
+    txn_coordinator_resign(c);
+    ck_assert_int_eq(rcs[1], -EREMCHG);
+    ck_assert_int_eq(rcs[2], -EREMCHG);
+    txn_coordinator_free(c);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("txn_coordinator");
     TCase *tcase = tcase_create("txn_coordinator");
 
     tcase_add_test(tcase, a_committed_batch_is_finished_after_its_status);
+    tcase_add_test(tcase, a_retry_continues_a_slow_op);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
