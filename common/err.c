@@ -5,12 +5,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/text/utf8.h"
+#include "common/control_char.h"
 
 void err_sanitize(char *text)
 {
     for (; *text != '\0'; text++) {
-        memset(text, '?', utf8_control_size(text));
+        memset(text, '?', control_char_size(text));
     }
 }
 

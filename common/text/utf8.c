@@ -31,16 +31,6 @@ size_t utf8_char_size(const char *text)
     return size;
 }
 
-size_t utf8_control_size(const char *text)
-{
-    const unsigned char *bytes = (const unsigned char *)text;
-
-    if (bytes[0] == 0xc2) {
-        return bytes[1] >= 0x80 && bytes[1] < 0xa0 ? 2 : 0;
-    }
-    return (bytes[0] != 0 && bytes[0] < ' ') || bytes[0] == 0x7f;
-}
-
 bool utf8_is_valid(const char *text)
 {
     size_t size;

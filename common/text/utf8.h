@@ -8,8 +8,4 @@
  * not valid UTF-8 or is the end of the string. */
 size_t utf8_char_size(const char *text);
 
-/* The size in bytes of the control character that `text` starts with, or 0 if
- * it starts with none. Terminals also obey U+0080 to U+009F. */
-size_t utf8_control_size(const char *text);
-
 bool utf8_is_valid(const char *text);

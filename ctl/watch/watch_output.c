@@ -12,6 +12,7 @@
 #include "cli/output/json.h"
 #include "cli/output/type_text.h"
 #include "cluster/meta/ino.h"
+#include "common/control_char.h"
 #include "common/text/utf8.h"
 
 struct time_text {
@@ -75,7 +76,7 @@ static void print_escaped(const char *text, char separator, FILE *file)
     while (*text != '\0') {
         size_t size = utf8_char_size(text);
 
-        if (size == 0 || utf8_control_size(text) > 0 || *text == '\\' ||
+        if (size == 0 || control_char_size(text) > 0 || *text == '\\' ||
             *text == separator) {
             (void)fprintf(file, "\\%03o", (unsigned char)*text);
             text++;
