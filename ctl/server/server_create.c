@@ -1,6 +1,7 @@
 #include "ctl/server/server_create.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <unistd.h>
 
 #include "cli/fstab.h"
@@ -150,6 +151,27 @@ static int assign_all(struct server_disks *disks,
     return rc;
 }
 
+/* An earlier attempt may have been killed between writing and syncing them. */
+static int sync_files(struct server_disks *disks,
+                      const char *config,
+                      struct errmsg *msg)
+{
+    static const char *const names[] = { SERVER_CONF, NODE_FILES_KEYS };
+    int rc = 0;
+
+    for (size_t i = 0; i < sizeof names / sizeof *names && rc == 0; i++) {
+        const char *path = server_files_path(disks, config, names[i]);
+        int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+        rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        rc = server_files_describe(rc, path, msg);
+    }
+    return rc;
+}
+
 int server_create_run(struct server_disks *disks, struct errmsg *msg)
 {
     const char *config = server_files_config(disks, &disks->list[0]);
@@ -167,6 +189,9 @@ int server_create_run(struct server_disks *disks, struct errmsg *msg)
     }
     if (rc == 0) {
         rc = create_secrets(disks, config, msg);
+    }
+    if (rc == 0) {
+        rc = sync_files(disks, config, msg);
     }
     if (rc == 0) {
         rc = assign_all(disks, conf, msg);
