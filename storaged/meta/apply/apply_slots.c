@@ -201,12 +201,18 @@ static int release(const struct step *step)
 
 static int purge(const struct step *step)
 {
+    struct meta_db *db = step->apply->db;
     bool is_done = false;
-    int rc = is_in(step, GABION__SLOT_PHASE__SLOTS_PURGING)
-                 ? slot_rows_purge(step->apply->db, &step->slots,
-                                   step->op->rows_max, &is_done)
-                 : -EAGAIN;
+    int rc =
+        is_in(step, GABION__SLOT_PHASE__SLOTS_PURGING)
+            ? slot_rows_purge(db, &step->slots, step->op->rows_max, &is_done)
+            : -EAGAIN;
 
+    /* Only pruning deletes the runs that the old rows have left empty. */
+    if (rc == 0 && is_done && meta_db_epoch(db) > 0 &&
+        meta_db_feature_level(db) >= FEATURE_LEVEL_NARROW) {
+        rc = history_prune_enqueue(&db->history, 0, meta_db_epoch(db));
+    }
     return rc != 0 || !is_done ? rc
                                : enter(step, GABION__SLOT_PHASE__SLOTS_IDLE,
                                        META_SLOT_AWAY, NULL);
