@@ -24,7 +24,8 @@
  *   while (heal_nodes.h). Its blocks count as unknown, not as lost. An object
  *   that needs them is tried last, by restore_doubtful().
  * - A node's map has another layout. wait_for_map() has the query repeated for
- *   BEHIND_MS_MAX, and then treats the node as failed.
+ *   BEHIND_MS_MAX, and then treats the node as failed. If it is the batch's map
+ *   that is behind, check_nodes() returns -EAGAIN at once instead.
  * - Nodes have a block for only some stripes. note_partial() records which, and
  *   the stripes that have k blocks are restored even if others are lost.
  * - A home is slow. It gets small requests, and only while no other node makes
@@ -356,6 +357,38 @@ static bool check_node(struct heal_work *work,
     return true;
 }
 
+/* Whether nodes refuse the batch's layout, and are right to. They must not
+ * count as failed then, or their damage would go unseen during their backoff.
+ */
+static bool is_refused_as_outdated(const struct heal_work *work,
+                                   const struct heal_node *nodes,
+                                   size_t n)
+{
+    bool is_refused = false;
+
+    for (size_t i = 0; i < n; i++) {
+        is_refused |= nodes[i].stale_map_ms != 0;
+    }
+    return is_refused && work->is_outdated != NULL &&
+           work->is_outdated(work->context);
+}
+
+/* Errors: -EAGAIN; -ECANCELED */
+static int give_up_layout(struct heal_work *work,
+                          struct heal_node *nodes,
+                          size_t n)
+{
+    int rc = 0;
+
+    while (rc == 0 && heal_nodes_are_calling(work->nodes)) {
+        rc = wait_for_nodes(work);
+    }
+    for (size_t i = 0; i < n; i++) {
+        nodes[i].stale_map_ms = 0;
+    }
+    return rc != 0 ? rc : -EAGAIN;
+}
+
 /* Query until each node has replied or is unreachable. */
 static int check_nodes(struct heal_work *work, bool sync)
 {
@@ -376,6 +409,9 @@ static int check_nodes(struct heal_work *work, bool sync)
             }
         }
         rc = is_done ? 0 : wait_for_nodes(work);
+        if (rc == 0 && is_refused_as_outdated(work, nodes, n)) {
+            rc = give_up_layout(work, nodes, n);
+        }
     }
     return rc;
 }

@@ -57,6 +57,8 @@ struct heal_work {
     uint64_t bytes_per_s_max;          /* its repair limit; 0: none */
     bool (*is_stopping)(void *context);
     bool (*should_yield)(void *context); /* more urgent work is waiting */
+    /* Whether there is a newer map than that of `layout`. NULL is allowed. */
+    bool (*is_outdated)(void *context);
     /* Progress callback: `bytes` of blocks have just been restored. */
     void (*restored)(void *context, uint64_t bytes);
     /* May give objects other lists before they are located. NULL is allowed. */
@@ -76,7 +78,8 @@ void heal_work_clear(struct heal_work *work);
 
 /* Locate the blocks of the batch's objects, whose `stored` the caller has set.
  * With `sync`, blocks on their home nodes are also made durable. Errors:
- * -ECANCELED; those of `choose_lists` */
+ * -ECANCELED; -EAGAIN nodes refuse the layout, which is outdated; those of
+ * `choose_lists` */
 MUST_CHECK int heal_work_locate(struct heal_work *work, bool sync);
 
 /* Restore the blocks that are missing from their home nodes, as far as the

@@ -267,6 +267,11 @@ static bool should_yield(void *context)
     return heal_inbox_has_reports(&healer->inbox) || healer_is_outdated(healer);
 }
 
+static bool is_outdated(void *context)
+{
+    return healer_is_outdated(context);
+}
+
 bool healer_is_assessing(struct healer *healer)
 {
     return heal_inbox_has_doubts(&healer->inbox);
@@ -520,6 +525,7 @@ static int init_job(void *state)
     healer->work.nodes = healer->nodes;
     healer->work.is_stopping = shard_job_should_abort;
     healer->work.should_yield = should_yield;
+    healer->work.is_outdated = is_outdated;
     healer->work.choose_lists = choose_lists;
     healer->work.restored = note_restored;
     healer->work.context = healer;
