@@ -9,6 +9,7 @@ N_NODES=1 N_SHARDS=2
 
 # watch PATH: print its events to $work/events, without times and clients
 watch() {
+    : >"$work/watch.log" # or the wait below could find the line of the previous watcher
     "$build/ctl/gabion" watch "$mnt/$1" > >(exec stdbuf -oL cut -d' ' -f3- >>"$work/events" 5>&- 6>&-) \
         2>"$work/watch.log" 5>&- 6>&- &
     loads+=($!)
@@ -21,6 +22,7 @@ has_event() {
 }
 
 end_watch() {
+    : >"$work/watch.log" # or the wait below could find the line of the previous watcher
     ! grep -E "$1" "$work/events" || fail "false events in: $(cat "$work/events")"
     kill "$watcher"
     unset 'loads[-1]'
