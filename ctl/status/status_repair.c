@@ -97,7 +97,7 @@ static void print_unverified(const struct cluster_status *status, FILE *file)
 {
     size_t n = 0;
 
-    (void)fprintf(file, "blocks: unverified since the start of node%s",
+    (void)fprintf(file, "blocks: unverified on node%s",
                   status->repair.n_unverified > 1 ? "s" : "");
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         if (status->nodes[i].is_unverified && n++ < STATUS_PROBLEMS_MAX) {

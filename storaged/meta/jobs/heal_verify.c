@@ -255,15 +255,19 @@ void heal_verify_apply(struct heal_verify *verify,
     SORT(verify->verified, verify->n_verified, by_verified_node);
 }
 
-uint64_t *heal_verify_list(struct heal_verify *verify, size_t *ret_n)
+uint64_t *heal_verify_list(struct heal_verify *verify,
+                           struct heal_inbox *inbox,
+                           size_t *ret_n)
 {
     uint64_t *instances;
 
     LOCK_GUARD(&verify->lock);
     instances = calloc(verify->n_verified + 1, sizeof *instances);
-    *ret_n = instances != NULL ? verify->n_verified : 0;
-    for (size_t i = 0; i < *ret_n; i++) {
-        instances[i] = verify->verified[i].instance;
+    *ret_n = 0;
+    for (size_t i = 0; instances != NULL && i < verify->n_verified; i++) {
+        if (!heal_inbox_is_silent(inbox, verify->verified[i].node)) {
+            instances[(*ret_n)++] = verify->verified[i].instance;
+        }
     }
     return instances;
 }

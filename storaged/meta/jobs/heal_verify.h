@@ -31,6 +31,7 @@
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
+#include "storaged/meta/jobs/heal_inbox.h"
 #include "storaged/meta/jobs/heal_work.h"
 #include "storaged/meta/jobs/instance_poll.h"
 
@@ -86,6 +87,9 @@ Gabion__MarkObjects *heal_verify_get_update(struct heal_verify *verify,
 void heal_verify_apply(struct heal_verify *verify,
                        const Gabion__MarkObjects *op);
 
-/* The verified instances, in an array that the caller releases with free(3);
- * none when out of memory. Any thread. */
-uint64_t *heal_verify_list(struct heal_verify *verify, size_t *ret_n);
+/* The verified instances, except those of the inbox's silent nodes, in an array
+ * that the caller releases with free(3); none when out of memory. Any thread.
+ */
+uint64_t *heal_verify_list(struct heal_verify *verify,
+                           struct heal_inbox *inbox,
+                           size_t *ret_n);

@@ -91,12 +91,16 @@ int32_t heal_object_reachable_margin(const struct heal_object *object)
     return margin_with(object, 0);
 }
 
+uint32_t heal_object_assumed(const struct heal_object *object)
+{
+    return object->no_reply & ~object->found & ~object->stored.missing;
+}
+
 int32_t heal_object_margin(const struct heal_object *object)
 {
     const struct meta_stored_object *stored = &object->stored;
-    uint32_t unknown = object->no_reply & ~object->found & ~stored->missing;
     int32_t least = heal_object_reachable_margin(object);
-    int32_t most = margin_with(object, unknown);
+    int32_t most = margin_with(object, heal_object_assumed(object));
 
     return stored->is_marked ? MIN(MAX(stored->margin, least), most) : most;
 }

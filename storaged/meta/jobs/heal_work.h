@@ -100,7 +100,10 @@ int32_t heal_object_reachable_margin(const struct heal_object *object);
  * in any stripe. */
 bool heal_object_is_restorable(const struct heal_object *object);
 
-/* The margin to record. A block that is assigned to an unresponsive node counts
- * as present, unless its writer could not store it or the recorded margin
- * implies that it is lost. */
+/* The blocks that are only assumed to exist: their homes have not replied, and
+ * their writer has stored them. */
+uint32_t heal_object_assumed(const struct heal_object *object);
+
+/* The margin to record. An assumed block counts as present, unless the recorded
+ * margin implies that it is lost. */
 int32_t heal_object_margin(const struct heal_object *object);

@@ -178,7 +178,7 @@ void healer_report_margins(struct healer *healer,
 
 uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n)
 {
-    return heal_verify_list(healer->verify, ret_n);
+    return heal_verify_list(healer->verify, &healer->inbox, ret_n);
 }
 
 /* -------------------------------------------------------------------- batch */
@@ -284,6 +284,7 @@ int healer_heal_reported(struct healer *healer)
     if (heal_inbox_has_reports(&healer->inbox)) {
         healer->next_round_ms = healer->back_off_ms = 0;
     }
+    heal_inbox_retry(&healer->inbox, healer->nodes, false);
     rc = heal_inbox_assess(&healer->inbox, healer->job.shard, &healer->work,
                            &healer->urgent);
     while (rc == 0 && healer->urgent.n > 0 && !healer_is_outdated(healer)) {
@@ -380,6 +381,7 @@ static int run_round(struct healer *healer, uint64_t *ret_n_left)
     }
     if (rc == 0) {
         heal_margins_end_round(healer->margins);
+        heal_inbox_retry(&healer->inbox, healer->nodes, true);
     }
     return rc;
 }

@@ -186,7 +186,7 @@ END_TEST
 /* By the number of nodes that have restarted. */
 static const char *const verdicts[] = {
     "blocks: none missing or misplaced\nredundancy: 2 more nodes may fail",
-    "unverified since the start of node 1\nredundancy: 1 more node may fail",
+    "unverified on node 1\nredundancy: 1 more node may fail",
     "of nodes 1, 2\nredundancy: unverified",
     "of nodes 1, 2, 3\nredundancy: unverified",
 };

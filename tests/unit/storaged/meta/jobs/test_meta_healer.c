@@ -556,6 +556,39 @@ static void restart_home(struct healing next)
     (void)pthread_mutex_unlock(&lock);
 }
 
+static void set_hiding(struct healing *healing, bool hides)
+{
+    LOCK_GUARD(&lock);
+    healing->hides = hides;
+}
+
+/* The margin still includes the block that the node has reported. */
+START_TEST(a_node_that_misses_an_assessment_counts_as_unverified)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    uint64_t n_repair;
+
+    healing_of(1, 0)->instance = 11;
+    healing_of(1, 1)->instance = 12;
+    healing_of(1, 2)->fails = true;
+    write_object(1, 3);
+    (void)await_verified(11);
+    (void)await_verified(12);
+    await_restored(1);
+    set_hiding(healing_of(1, 0), true);
+    report_damage(1, true);
+    while (fixture_stats().assesses_damage) {
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert(!is_verified(11, &n_repair));
+    ck_assert(is_verified(12, &n_repair));
+
+    set_hiding(healing_of(1, 0), false);
+    ck_assert_uint_eq(await_verified(11), 1);
+    ck_assert_int_eq(fixture_stats().margin, -1);
+}
+END_TEST
+
 START_TEST(a_restarted_node_is_verified_only_with_its_losses_marked)
 {
     restart_home((struct healing){ .instance = 12, .fails = true });
@@ -772,6 +805,8 @@ int main(void)
                    a_disk_is_no_longer_verified_once_another_has_replaced_it);
     tcase_add_test(tcase, reported_damage_interrupts_a_batch);
     tcase_add_test(tcase, reported_damage_lowers_the_margin_during_a_batch);
+    tcase_add_test(tcase,
+                   a_node_that_misses_an_assessment_counts_as_unverified);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
