@@ -316,11 +316,11 @@ function showDurability({ durability }) {
 
 function classItem(sums) {
   const room = sums.coding ? `; room for ${size(sums.room_for_files)} of files as ${sums.coding}` : "";
+  const hosts = sums.hosts_may_fail > 0 ? `, or its nodes on ${count(sums.hosts_may_fail, "host")}` : "";
   return task(sums.class,
     sums.spilling ? "spilling to the cold tier" : `${size(sums.raw_available)} of ${size(sums.raw_total)} free`,
     sums.raw_total > 0 ? 1 - sums.raw_available / sums.raw_total : undefined,
-    `${sums.nodes_up} of ${sums.nodes} up; can still lose ${count(sums.nodes_may_fail, "node")}, ` +
-      `or its nodes on ${count(sums.hosts_may_fail, "host")}${room}`);
+    `${sums.nodes_up} of ${sums.nodes} up; can still lose ${count(sums.nodes_may_fail, "node")}${hosts}${room}`);
 }
 
 function showClasses({ classes }) {

@@ -88,7 +88,7 @@ def check_usage(page):
 
 def check_durability(page):
     page.wait_for("#durability", r"ec:4\+2 1\.7 \([\d.]+ if no nodes shared .* 2% fail")
-    page.wait_for("#classes", r"free 6 of 6 up; can still lose 2 nodes, or its nodes on 0 hosts")
+    page.wait_for("#classes", r"free 6 of 6 up; can still lose 2 nodes(?!, or)")
 
 
 def check_class(page):
