@@ -187,8 +187,8 @@ END_TEST
 static const char *const verdicts[] = {
     "blocks: none missing or misplaced\nredundancy: 2 more nodes may fail",
     "unverified on node 1\nredundancy: 1 more node may fail",
-    "of nodes 1, 2\nredundancy: unverified",
-    "of nodes 1, 2, 3\nredundancy: unverified",
+    "on nodes 1, 2\nredundancy: unverified",
+    "on nodes 1, 2, 3\nredundancy: unverified",
 };
 
 START_TEST(unverified_nodes_are_no_redundancy)
