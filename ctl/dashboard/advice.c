@@ -520,8 +520,9 @@ static void advise_repair(struct advice *advice)
                 sample->status.shards[0].leader != NULL)) {
         add_problem(advice, SEVERITY_INFO,
                     "the cluster is checking where its blocks are");
-        set_action(advice, "this follows each start or change of a node. Stop "
-                           "no other node until it has ended.");
+        set_action(advice, "this follows each start or change of a node, and "
+                           "can follow a report of damage. Stop no other node "
+                           "until it has ended.");
     }
 }
 
