@@ -47,6 +47,7 @@ struct mount {
     int64_t upgraded_ns;       /* when the last attempt began */
     struct wait_queue changed; /* woken when any of these changes */
     struct mount_life *life;   /* owned; only mount/ uses it */
+    int64_t synced_ns;         /* the latest beginning of a successful fsync */
 };
 
 /* Set the nodes to which clients connect from now on: "HOST:PORT,HOST:PORT".

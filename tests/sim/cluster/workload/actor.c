@@ -108,6 +108,7 @@ void handle_init(struct handle *handle,
         .flags = flags,
         .opened_ns = open->begin_ns,
         .clean_ns = call_tick(),
+        .mount_synced_ns = open->mount_synced_ns,
     };
     (void)snprintf(handle->path, sizeof handle->path, "@%d", fd);
 }
@@ -127,6 +128,7 @@ bool handle_sync(struct actor *actor, struct handle *handle)
     handle->synced_ns = call->begin_ns;
     inode->synced_ns = call->begin_ns;
     inode->synced_by = actor->mount;
+    actor->mount->synced_ns = MAX(actor->mount->synced_ns, call->begin_ns);
     /* durability.md, "Expired locks". */
     if (is_fenced && handle->has_written) {
         sim_fail("expired lock", "%s: %s has succeeded", actor->mount->name,

@@ -14,10 +14,11 @@ struct handle {
     char path[PLACE_PATH_MAX];
     int fd; /* -1: it has only a path */
     int flags;
-    int64_t opened_ns; /* when open(2) began */
-    int64_t clean_ns;  /* since when it is open and no fsync has failed */
-    int64_t named_ns;  /* that of the inode before the last write */
-    int64_t synced_ns; /* when the last successful fsync began, or 0 */
+    int64_t opened_ns;       /* when open(2) began */
+    int64_t clean_ns;        /* since when it is open and no fsync has failed */
+    int64_t named_ns;        /* that of the inode before the last write */
+    int64_t synced_ns;       /* when the last successful fsync began, or 0 */
+    int64_t mount_synced_ns; /* that of open(2) */
     bool is_creator;
     bool has_written;
     bool has_failed;

@@ -38,6 +38,7 @@ struct call *call_begin(const struct mount *mount, char *text)
         .life = mount->n_losses,
         .begin_ns = call_tick(),
         .end_ns = NEVER,
+        .mount_synced_ns = mount->synced_ns,
         .finished_ns = NEVER,
         .safe_ns = NEVER,
     };

@@ -35,7 +35,8 @@ struct call {
     enum outcome outcome;
     int64_t begin_ns;
     int64_t end_ns;
-    bool is_sync;       /* fsync(2) */
+    int64_t mount_synced_ns; /* the mount's `synced_ns` at the beginning */
+    bool is_sync;            /* fsync(2) */
     bool checks_room;   /* fallocate(2), which fails before any node refuses */
     bool awaits_lock;   /* it may wait for as long as other programs like */
     bool has_own_files; /* it stands for many calls, on files without a model */

@@ -177,6 +177,13 @@ static bool syncs_after_expiry(const struct failure *f)
                                     MAX(f->opened_ns, f->handle->synced_ns));
 }
 
+/* An fsync succeeds only once all earlier losses have been reported. */
+static bool syncs_first_after_expiry(const struct failure *f)
+{
+    return f->call->is_sync && f->handle->synced_ns == 0 &&
+           contact_may_have_expired(f->mount, f->handle->mount_synced_ns);
+}
+
 /* A successor does not know which descriptors the loss had concerned. */
 static bool inherits_loss(const struct failure *f)
 {
@@ -278,6 +285,10 @@ static const struct excuse {
     EXCUSE(syncs_after_expiry,
            "durability.md",
            "the next `fsync` on each of its descriptors fails with `EIO`.",
+           EIO),
+    EXCUSE(syncs_first_after_expiry,
+           "durability.md",
+           "Until one has reported the loss, that includes new descriptors.",
            EIO),
     EXCUSE(inherits_loss,
            "durability.md",
