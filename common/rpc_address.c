@@ -270,7 +270,7 @@ static bool is_loopback_name(const char *name)
     return strcmp(dot != NULL ? dot + 1 : name, "localhost") == 0;
 }
 
-static bool is_loopback_socket(const struct sockaddr *address)
+bool rpc_address_is_loopback_socket(const struct sockaddr *address)
 {
     struct sockaddr_in6 ip6;
     struct sockaddr_in ip4;
@@ -285,15 +285,6 @@ static bool is_loopback_socket(const struct sockaddr *address)
     memcpy(&ip4, address, sizeof ip4);
     return address->sa_family == AF_INET &&
            ntohl(ip4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
-}
-
-bool rpc_address_has_loopback_peer(int fd)
-{
-    struct sockaddr_storage peer = { 0 };
-
-    return getpeername(fd, (struct sockaddr *)&peer,
-                       &(socklen_t){ sizeof peer }) == 0 &&
-           is_loopback_socket((struct sockaddr *)&peer);
 }
 
 const char *rpc_address_reachable(const char *text,
@@ -312,7 +303,8 @@ const char *rpc_address_reachable(const char *text,
         return text;
     }
     for (struct addrinfo *info = infos; info != NULL; info = info->ai_next) {
-        is_loopback = is_loopback || is_loopback_socket(info->ai_addr);
+        is_loopback =
+            is_loopback || rpc_address_is_loopback_socket(info->ai_addr);
     }
     freeaddrinfo(infos);
     if (!is_loopback) {

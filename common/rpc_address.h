@@ -23,8 +23,8 @@ MUST_CHECK int rpc_address_target(const char *address, char *target);
  * 127/8, [::1], or "unix:/path". Names are not resolved. */
 bool rpc_address_is_loopback(const char *address);
 
-/* Whether a socket is connected to a loopback address. */
-bool rpc_address_has_loopback_peer(int fd);
+/* The same for a socket address, which is loopback only if it is of IP. */
+bool rpc_address_is_loopback_socket(const struct sockaddr *address);
 
 /* A 64-bit hash of the host part of "host:port". It ignores the case and a
  * final dot of a name, and the notation of an IPv6 address. Names are not

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/rpc/express/express_pacing.h"
 #include "common/rpc/rpc_probe.h"
 #include "common/rpc_address.h"
 
@@ -43,6 +44,7 @@ static int connect_to(struct express_dial *dial, const char *peer)
     if (dial->fd < 0) {
         return -EBUSY;
     }
+    express_pacing_connect(dial->fd, (struct sockaddr *)&address);
     return connect(dial->fd, (struct sockaddr *)&address, sizeof address) ==
                        0 ||
                    errno == EINPROGRESS

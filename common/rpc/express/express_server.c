@@ -15,6 +15,7 @@
 #include "common/clock.h"
 #include "common/rpc/express/express_accept.h"
 #include "common/rpc/express/express_connection.h"
+#include "common/rpc/express/express_pacing.h"
 #include "common/rpc/rpc_server.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
@@ -257,6 +258,8 @@ bool express_accept(int listener, int fd)
     }
     server->is_reachable = setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT,
                                       &(int){ 1 }, sizeof(int)) == 0;
+    express_pacing_listen(listener);
+    express_pacing_accept(fd);
     size = recv(fd, greeting, sizeof greeting, MSG_PEEK | MSG_DONTWAIT);
     if (size < (ssize_t)sizeof(struct express_name)) {
         return false;

@@ -17,7 +17,6 @@
 
 #include "common/clock.h"
 #include "common/rpc/rpc_message.h"
-#include "common/rpc_address.h"
 
 /* A frame of up to this size takes one read. */
 #define START_SIZE 4608u
@@ -424,19 +423,6 @@ bool express_wire_has_ended(const struct express_wire *wire)
 
 /* --------------------------------------------------------------- life cycle */
 
-/* Loopback has no congestion to control. If the machine's default is BBR, a
- * block there waits for about 100 ms at times. Any user may choose Reno. */
-static void tune(int fd)
-{
-    static const char unpaced[] = "reno";
-
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
-    if (rpc_address_has_loopback_peer(fd)) {
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, unpaced,
-                         sizeof unpaced - 1);
-    }
-}
-
 struct express_wire *express_wire_new(int fd,
                                       const struct express_ticket *ticket,
                                       bool is_server)
@@ -464,7 +450,7 @@ struct express_wire *express_wire_new(int fd,
         express_wire_free(wire);
         return NULL;
     }
-    tune(fd);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
     return wire;
 }
 

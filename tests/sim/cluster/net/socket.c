@@ -72,6 +72,9 @@ int sim_setsockopt(int fd, int level, int name, const void *value, socklen_t n)
         listener_defer(fd, number > 0);
         return 0;
     }
+    if (level == IPPROTO_TCP && name == TCP_CONGESTION) {
+        return 0;
+    }
     tcp = find(fd);
     if (level == IPPROTO_TCP && name == TCP_USER_TIMEOUT) {
         tcp->timeout_ns = number > 0 ? number * MILLISECOND : NEVER;
