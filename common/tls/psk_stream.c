@@ -138,6 +138,15 @@ static long control_bio(BIO *bio, int command, long number, void *pointer)
     return command == BIO_CTRL_FLUSH;
 }
 
+/* SSL_get_error() needs an empty queue of errors. Clearing that takes long even
+ * if it is empty already. */
+static void clear_old_errors(void)
+{
+    if (ERR_peek_error() != 0) {
+        ERR_clear_error();
+    }
+}
+
 /* Return the error of a call of OpenSSL that has failed. A pending alert tells
  * the other end about the damage. */
 static int take_error(struct psk_stream *stream, int result)
@@ -196,7 +205,7 @@ static int protect(struct psk_stream *stream,
     uint8_t space[RECORD_SIZE];
     struct cursor cursor = { parts, 0 };
 
-    ERR_clear_error();
+    clear_old_errors();
     if (stream->n_records >= PSK_STREAM_KEY_RECORDS &&
         SSL_key_update(stream->ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1) {
         stream->n_records = 0;
@@ -270,7 +279,7 @@ ssize_t psk_stream_read(struct psk_stream *stream, void *ret_data, size_t size)
     int n;
 
     assert(size > 0);
-    ERR_clear_error();
+    clear_old_errors();
     n = SSL_read(stream->ssl, ret_data, (int)MIN(size, RECORD_SIZE));
     return n > 0 ? n : take_error(stream, n);
 }
