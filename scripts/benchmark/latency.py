@@ -17,10 +17,10 @@ from benchmark.limit import Limit
 from benchmark.options import add_common_options
 from benchmark.report import Results, markdown, rounded
 from benchmark.systems import GabionTls, cpu_seconds, drop_kernel_caches, run
+from benchmark.turns import BASELINE_PORT, groups
 from benchmark.workloads import MIB, Row
 
 SETTLING_SECONDS = 10  # for the background work of a new cluster
-BASELINE_PORT = 7800
 DIRECT = "--direct=1 --ioengine=libaio --iodepth=32"
 TIMED = "--runtime={seconds} --time_based"
 
@@ -103,10 +103,12 @@ class Comparison:
         self.rates.add(system.name, Row(name, "calls/s", rate))
         self.cpu_times.add(system.name, Row(name, "CPU µs/call", cpu_us / n_calls))
 
-    def run_round(self, names: list[str]) -> None:
+    def run_round(self, names: list[str], number: int) -> None:
+        systems = {system.name: system for system in self.systems}
         for name in names:
-            for system in self.systems:
-                self.measure(system, name)
+            for group in groups(list(systems), number):
+                for system in group:
+                    self.measure(systems[system], name)
         for cluster in self.clusters:
             for file in {PATTERNS[name].file for name in names} - {"big"}:
                 (cluster.mountpoint / file).unlink()
@@ -130,8 +132,8 @@ def main(words: list[str]) -> None:
           contextlib.ExitStack() as stack):
         comparison = Comparison(arguments, Path(state).resolve())
         comparison.start(stack)
-        for _ in range(arguments.rounds):
-            comparison.run_round(arguments.only)
+        for number in range(arguments.rounds):
+            comparison.run_round(arguments.only, number)
     print(comparison.rates.table(), comparison.cpu_times.table(), comparison.ratio_table(),
           sep="\n\n")
     slow = [name for name in arguments.only

@@ -8,11 +8,12 @@ The systems take turns in each round, each time with a new, empty filesystem.
 'scripts/bench links' measures faulty networks instead: see tests/bench/links.sh.
 """
 import argparse
+import contextlib
 import resource
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from benchmark import latency
@@ -21,11 +22,12 @@ from benchmark.ceph import Ceph
 from benchmark.copies import COPIES
 from benchmark.disks import DISK_WORKLOADS, HardDisks
 from benchmark.options import add_common_options, positive
-from benchmark.report import Results, rounded
+from benchmark.report import Results, baseline_of
 from benchmark.systems import (TOP, Gabion, GabionInotify, GabionTls, GabionWatch, Gluster,
                                Passthrough, System, run)
+from benchmark.turns import BASELINE_PORT, groups, take_turns
 from benchmark.wide import WIDE_LAYOUTS, TwelveNodes
-from benchmark.workloads import WORKLOADS, Job
+from benchmark.workloads import WORKLOADS, Job, Row
 
 PEERS: dict[str, Callable[[str, Path], System]] = {
     "Gabion-TLS": GabionTls, "GlusterFS": Gluster, "CephFS": Ceph, "passthrough_ll": Passthrough,
@@ -70,8 +72,8 @@ def system_names(arguments: argparse.Namespace) -> list[str]:
     first = "Gabion-TLS" if arguments.is_copies else "Gabion"
     for name in dict.fromkeys([first, *arguments.peers]):
         names.append(name)
-        if arguments.baseline and name in ("Gabion", "Gabion-TLS"):
-            names.append(name.replace("Gabion", "baseline"))
+        if arguments.baseline and (baseline := baseline_of(name)):
+            names.append(baseline)
     return names
 
 
@@ -80,21 +82,32 @@ def make_system(name: str, directory: Path, arguments: argparse.Namespace) -> Sy
         return TwelveNodes(name, directory)
     if name in PEERS:
         return PEERS[name](name, directory)
-    if name == "baseline-TLS":
-        return GabionTls(name, directory, arguments.baseline)
-    build = TOP / "build" if name == "Gabion" else arguments.baseline
-    return (HardDisks if arguments.on_disks else Gabion)(name, directory, build)
+    if arguments.on_disks:
+        return HardDisks(name, directory, TOP / "build" if name == "Gabion" else arguments.baseline)
+    if name == "Gabion":
+        return Gabion(name, directory)
+    kind = GabionTls if name == "baseline-TLS" else Gabion
+    return kind(name, directory, arguments.baseline, BASELINE_PORT)
 
 
-def run_workloads(system: System, arguments: argparse.Namespace, results: Results) -> None:
+def run_workloads(system: System, arguments: argparse.Namespace) -> Iterator[Row]:
     job = Job(system, system.directory, arguments.files, arguments.size, arguments.seconds,
               arguments.scale)
-    with system.running():
-        for workload in arguments.only:
-            for row in (DISK_WORKLOADS[workload](system) if isinstance(system, HardDisks)
-                        else PEER_WORKLOADS[workload](job)):
-                print(f"{system.name}: {row.name}: {rounded(row.rate)} {row.unit}", file=sys.stderr)
-                results.add(system.name, row)
+    for workload in arguments.only:
+        yield from (DISK_WORKLOADS[workload](system) if isinstance(system, HardDisks)
+                    else PEER_WORKLOADS[workload](job))
+
+
+def run_group(names: list[str], arguments: argparse.Namespace, results: Results) -> None:
+    with contextlib.ExitStack() as stack:
+        runs = {}
+        for name in names:
+            state = stack.enter_context(
+                tempfile.TemporaryDirectory(prefix="gabion-bench.", dir=arguments.dir))
+            system = make_system(name, Path(state).resolve(), arguments)
+            stack.enter_context(system.running())
+            runs[name] = run_workloads(system, arguments)
+        take_turns(runs, results)
 
 
 def main() -> None:
@@ -106,11 +119,11 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
     run("ip", "link", "set", "lo", "up")
     results = Results(system_names(arguments))
-    for _ in range(arguments.rounds):
-        for name in results.systems:
-            with tempfile.TemporaryDirectory(prefix="gabion-bench.", dir=arguments.dir) as state:
-                system = make_system(name, Path(state).resolve(), arguments)
-                run_workloads(system, arguments, results)
+    for number in range(arguments.rounds):
+        # Emulated disks set their own pace, and take processor time even while they are idle.
+        for names in ([[name] for name in results.systems] if arguments.on_disks
+                      else groups(results.systems, number)):
+            run_group(names, arguments, results)
     print(results.table())
     if arguments.chart:
         results.write_chart(arguments.chart)

@@ -14,6 +14,11 @@ def rounded(rate: float) -> str:
     return f"{float(f'{rate:.3g}'):,.10g}"
 
 
+def baseline_of(system: str) -> str | None:
+    """The name that another build has in the same configuration."""
+    return system.replace("Gabion", "baseline") if system in ("Gabion", "Gabion-TLS") else None
+
+
 def markdown(columns: list[str], rows: list[list[str]]) -> str:
     """A table. Each row has a workload, a unit and a figure for each column."""
     lines = [["workload", "unit", *columns], ["---", "---"] + ["--:"] * len(columns), *rows]
@@ -51,11 +56,23 @@ class Results:
         return [f"{mean}: geometric mean of {len(names)} rows", f"{self.systems[0]} as a ratio",
                 *(f"{means[0] / other:.2f}" for other in means)]
 
+    def ratio_cell(self, name: str, system: str, baseline: str) -> str:
+        """The median and the range of the ratios within each round."""
+        rounds = zip(self.rates[name, system], self.rates[name, baseline], strict=True)
+        ratios = [rate / other for rate, other in rounds if other > 0]
+        if not ratios:
+            return "–"
+        return f"{statistics.median(ratios):.2f} ({min(ratios):.2f}–{max(ratios):.2f})"
+
     def table(self) -> str:
         """The median of the rounds, and their range."""
-        rows = [[name, unit, *(self.cell(name, system) for system in self.systems)]
+        pairs = [(system, baseline) for system in self.systems
+                 if (baseline := baseline_of(system)) is not None and baseline in self.systems]
+        rows = [[name, unit, *(self.cell(name, system) for system in self.systems),
+                 *(self.ratio_cell(name, *pair) for pair in pairs)]
                 for name, unit in self.units.items()]
-        return markdown(self.systems, rows + [self.mean_row(mean) for mean in self.means])
+        rows += [self.mean_row(mean) + ["–"] * len(pairs) for mean in self.means]
+        return markdown([*self.systems, *(" / ".join(pair) for pair in pairs)], rows)
 
     def write_chart(self, path: Path) -> None:
         """An SVG bar chart of the median rates. Each row is scaled to its fastest system."""

@@ -10,17 +10,19 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
 from benchmark.options import build_folder, positive
-from benchmark.report import Results, rounded
+from benchmark.report import Results
 from benchmark.s3.bucket import Bucket
 from benchmark.s3.connection import TIMEOUT_SECONDS, Failure
 from benchmark.s3.large import PART_MIB, large_object
 from benchmark.s3.servers import gabion, minio
 from benchmark.s3.small import small_objects
 from benchmark.systems import TOP, run
+from benchmark.turns import BASELINE_PORT, groups, take_turns
 from benchmark.workloads import Row
 
 WORKLOADS = ("large", "small")
@@ -72,18 +74,21 @@ def main() -> None:
     run("ip", "link", "set", "lo", "up")
     servers = {"Gabion": partial(gabion, arguments.build.resolve())}
     if arguments.baseline:
-        servers["baseline"] = partial(gabion, arguments.baseline)
+        servers["baseline"] = partial(gabion, arguments.baseline, port=BASELINE_PORT)
     if arguments.minio:
         servers["MinIO"] = partial(minio, arguments.minio.absolute())
     results = Results(list(servers))
-    for _ in range(arguments.rounds):
-        for name, server in servers.items():
+    for number in range(arguments.rounds):
+        for names in groups(list(servers), number):
             os.sync()  # the previous server's writeback must not slow this one down
-            with (tempfile.TemporaryDirectory(prefix="gabion-bench.", dir=arguments.dir) as state,
-                  server(Path(state).resolve()) as bucket):
-                for row in run_workloads(bucket, arguments):
-                    print(f"{name}: {row.name}: {rounded(row.rate)} {row.unit}", file=sys.stderr)
-                    results.add(name, row)
+            with ExitStack() as stack:
+                runs = {}
+                for name in names:
+                    state = stack.enter_context(
+                        tempfile.TemporaryDirectory(prefix="gabion-bench.", dir=arguments.dir))
+                    bucket = stack.enter_context(servers[name](Path(state).resolve()))
+                    runs[name] = run_workloads(bucket, arguments)
+                take_turns(runs, results)
     print(results.table())
 
 

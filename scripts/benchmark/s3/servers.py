@@ -18,15 +18,15 @@ MINIO_START_SECONDS = 120
 
 
 @contextmanager
-def gabion(build: Path, directory: Path) -> Iterator[Bucket]:
+def gabion(build: Path, directory: Path, port: int = 7700) -> Iterator[Bucket]:
     """One gateway in front of six nodes with the default 4+2 policy, without TLS."""
-    system = Gabion("Gabion", directory, build)
+    system = Gabion("Gabion", directory, build, port)
     try:
         system.start()
         exports = system.cluster("s3").splitlines()
         settings = dict(line.removeprefix("export ").split("=", 1) for line in exports)
-        port = int(settings["AWS_ENDPOINT_URL"].rpartition(":")[2])
-        yield Bucket(port, settings["AWS_ACCESS_KEY_ID"], settings["AWS_SECRET_ACCESS_KEY"])
+        s3_port = int(settings["AWS_ENDPOINT_URL"].rpartition(":")[2])
+        yield Bucket(s3_port, settings["AWS_ACCESS_KEY_ID"], settings["AWS_SECRET_ACCESS_KEY"])
     finally:
         system.stop()
 
