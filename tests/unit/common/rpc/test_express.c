@@ -1,6 +1,7 @@
 /* Unary calls on express connections, with TLS. test_rpc_stream.c has the
  * streams. */
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <sys/eventfd.h>
@@ -161,6 +162,32 @@ START_TEST(only_a_busy_caller_gets_a_connection)
     ck_assert_int_eq(rpc_sync(ORDER_DEFER, SOON_MS), 0);
     ck_assert(was_express);
     rpc_unref_last(buf);
+}
+END_TEST
+
+static int find_listener(void)
+{
+    int listens = 0;
+    int fd = -1;
+
+    while (!listens) {
+        ck_assert_int_lt(++fd, 1024);
+        (void)getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens,
+                         &(socklen_t){ sizeof listens });
+    }
+    return fd;
+}
+
+/* A connection has its listener's congestion control from the handshake on. */
+START_TEST(a_listener_on_loopback_is_not_paced)
+{
+    char name[16] = "";
+
+    warm_up_as(2);
+    ck_assert_int_eq(getsockopt(find_listener(), IPPROTO_TCP, TCP_CONGESTION,
+                                name, &(socklen_t){ sizeof name - 1 }),
+                     0);
+    ck_assert_str_eq(name, "reno");
 }
 END_TEST
 
@@ -519,6 +546,7 @@ int main(void)
     tcase_add_checked_fixture(tc, set_up, tear_down);
     tcase_set_timeout(tc, 200);
     tcase_add_test(tc, only_a_busy_caller_gets_a_connection);
+    tcase_add_test(tc, a_listener_on_loopback_is_not_paced);
     tcase_add_test(tc, many_threads_lose_no_call);
     tcase_add_test(tc, a_thread_waits_for_both_kinds_of_call);
     tcase_add_loop_test(tc, a_late_reply_reaches_no_other_call, 0, 2);
