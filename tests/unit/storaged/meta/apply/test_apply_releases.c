@@ -36,7 +36,7 @@
 #define REMOVED_MAX 4u
 #define BODY(name)  GABION__OP__BODY_##name
 
-/* Those of release 0.5.0 by feature level, for the short and the long form.
+/* Those of the releases by feature level, for the short and the long form.
  * scripts/release looks for the row of the level that it releases. */
 static const uint64_t released[FEATURE_LEVEL_MAX + 1][2] = {
     [0] = { 0x1ed9ed6f42fc7840u, 0x29d3c34d79c262cau },
@@ -45,6 +45,7 @@ static const uint64_t released[FEATURE_LEVEL_MAX + 1][2] = {
     [3] = { 0x879a7fdaee7d3389u, 0xb28d7da9087cdb8fu },
     [4] = { 0x91b79c8af6cd526au, 0x6710b0b7045d19d4u },
     [5] = { 0x2a0d93083711a9aau, 0xd5dc7648ace75d37u },
+    [6] = { 0xdba4d75d588edf4bu, 0x9114c81adc609d13u },
 };
 
 struct replica {
