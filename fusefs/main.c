@@ -14,7 +14,7 @@
 #include "fusefs/echo/echo_call.h"
 #include "fusefs/handover/upgrade_command.h"
 #include "fusefs/mount/mount.h"
-#include "fusefs/ops/seek_size.h"
+#include "fusefs/ops/shrink.h"
 #include "fusefs/options/options.h"
 #include "fusefs/options/remount.h"
 #include "fusefs/process/auto_unmount.h"
@@ -214,8 +214,8 @@ int main(int argc, char **argv)
     if (argc == 1 && strcmp(argv[0], ECHO_NAME) == 0) {
         echo_call_run();
     }
-    if (argc == 1 && strcmp(argv[0], SEEK_SIZE_NAME) == 0) {
-        seek_size_run();
+    if (argc == 1 && strcmp(argv[0], SHRINK_NAME) == 0) {
+        shrink_run();
     }
     if (argc == 1 && strcmp(argv[0], AUTO_UNMOUNT_NAME) == 0) {
         auto_unmount_run();

@@ -12,6 +12,24 @@
 #include "client/api/read_view.h"
 #include "client/api/system_call.h"
 
+/* A file that has become shorter, and that `thread` is about to read or seek
+ * in. */
+struct fs_shrunk_file {
+    uint32_t thread;
+    dev_t device;    /* st_dev; 0: not known */
+    uint64_t number; /* st_ino */
+    uint64_t size;
+};
+
+enum fs_lowering {
+    FS_LOWERING_DONE,     /* the kernel's size is no larger */
+    FS_LOWERING_BY_READ,  /* it is, but the thread does not seek */
+    FS_LOWERING_BY_REPLY, /* only the reply to the request can lower it */
+};
+
+/* Give the kernel the smaller size. May block. */
+typedef enum fs_lowering fs_size_lowerer(const struct fs_shrunk_file *shrunk);
+
 struct fs_cache_hooks {
     /* Drop the inode's cached attributes, without waiting for any request.
      * Errors: -ENOENT the cache does not have the inode */
@@ -26,6 +44,7 @@ struct fs_cache_hooks {
     /* Raise the file's size, if it is smaller. Also drop the attributes. May
      * block. */
     void (*raise_size)(void *context, uint64_t ino, uint64_t size);
+    fs_size_lowerer *lower_size;
     /* Drop the references to the inodes that are not in use, without waiting
      * for any request. Errors: any, if that is not supported */
     int (*prune)(void *context, const uint64_t *inos, size_t n);
@@ -135,22 +154,12 @@ struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir);
  * directory of snapshots in place of ".". */
 void fs_cache_show_snapdir(struct fs_dir *dir);
 
-enum fs_lowering {
-    FS_LOWERING_NEEDLESS, /* the thread does not seek */
-    FS_LOWERING_DONE,     /* the kernel's size is no larger */
-    FS_LOWERING_FAILED,   /* only the reply can lower it */
-};
-
-/* Give the kernel a smaller size of the file in which `thread` may seek. */
-typedef enum fs_lowering fs_size_lowerer(uint32_t thread, uint64_t size);
-
 /* fs_getattr() before `thread` reads from the cache or seeks: `done` is called
  * once stale pages are gone, and the cache has the size. `attr` is NULL after
  * an error. */
 typedef void fs_attr_cb(void *context, int rc, const struct fs_attr *attr);
 void fs_cache_getattr(struct fs_file *file,
                       uint32_t thread,
-                      fs_size_lowerer *lower,
                       fs_attr_cb *done,
                       void *context);
 

@@ -168,23 +168,8 @@ static void finish_getattr(const void *argument)
     result->done(result->context, 0, &attr);
 }
 
-/* Only a reply or a READ can lower the kernel's size, and lseek(2) sends no
- * READ. Returns whether that is left to this reply, which a refresh would make
- * the kernel discard. */
-static bool needs_smaller_size(struct inode *inode,
-                               uint32_t thread,
-                               fs_size_lowerer *lower)
-{
-    const uint64_t size = fs_attr_last(inode).size;
-    const bool has_shrunk = inode_size_has_shrunk(inode, size);
-
-    return (has_shrunk || inode_size_was_larger(inode, size)) &&
-           lower(thread, size) == FS_LOWERING_FAILED && has_shrunk;
-}
-
 void fs_cache_getattr(struct fs_file *file,
                       uint32_t thread,
-                      fs_size_lowerer *lower,
                       fs_attr_cb *done,
                       void *context)
 {
@@ -205,7 +190,8 @@ void fs_cache_getattr(struct fs_file *file,
     }
     inode_pages_begin_getattr(result.inode);
     rc = fs_revalidate(client, result.inode, true, &result.attr);
-    is_urgent = rc == 0 && needs_smaller_size(result.inode, thread, lower);
+    /* A refresh would make the kernel discard the reply. */
+    is_urgent = rc == 0 && fs_cache_lower_size(client, result.inode, thread);
     if (rc != 0) {
         done(context, fs_stale_if_missing(rc), NULL);
     } else if (fs_attr_is_in_cache(result.inode, &result.attr) || is_urgent) {

@@ -108,6 +108,12 @@ void fs_cache_invalidate_data(void *context,
                               uint64_t length);
 void fs_cache_raise_size(void *context, uint64_t ino, uint64_t size);
 
+/* If the cache may have a larger size than the file, lower it before `thread`
+ * reads. Returns whether that is left to a reply with attributes. */
+bool fs_cache_lower_size(const struct client *client,
+                         struct inode *inode,
+                         uint32_t thread);
+
 /* The reply to the current request will raise the cache's size. It changes no
  * bytes before `offset`. */
 void fs_cache_expect_growth(const struct client *client,

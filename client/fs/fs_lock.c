@@ -103,6 +103,7 @@ static void complete(const struct fs_caller *caller,
     } else {
         fs_cache_check_pages(client, inode);
     }
+    (void)fs_cache_lower_size(client, inode, (uint32_t)caller->pid);
     may_have_passed =
         now_ms < client->refresh_until_ms ||
         leases_has_new_file(client->leases, now_ms - PAGES_REFRESH_MS);

@@ -11,7 +11,9 @@
  * `longest_size`, and after a crash any. A short READ lowers that to its own
  * end, unless anything has *crossed* it: a write, an invalidation, or another
  * short READ. The kernel fills the rest of the READ's pages with zeros either
- * way. So such READs take turns:
+ * way. So the front end lowers the size before a program reads, if a request
+ * announces that (fusefs/ops/shrink.h). For the other cases, such READs take
+ * turns:
  *
  * 1. The one with the lowest end is answered first, which puts the others
  *    beyond the kernel's size. It waits for lower ones unless it ends where the
@@ -312,12 +314,25 @@ bool inode_size_was_larger(struct inode *inode, uint64_t size)
     return size < inode->pages.longest_size;
 }
 
+void inode_size_lowered(struct inode *inode, uint64_t size, uint32_t stamp)
+{
+    struct inode_pages *pages = &inode->pages;
+
+    LOCK_GUARD(&inode->table->lock);
+    if (stamp == pages->n_raises) {
+        pages->longest_size = MIN(pages->longest_size, size);
+    }
+}
+
+/* After another mount's cut, a write can extend the file although it ends below
+ * `kernel_size`. That outdates the sizes from before it too. */
 void inode_size_extended(struct inode *inode, uint64_t end)
 {
     struct inode_pages *pages = &inode->pages;
 
     LOCK_GUARD(&inode->table->lock);
     if (pages->kernel_size != UNKNOWN) {
+        pages->n_raises += end >= inode->attr.size && end <= pages->kernel_size;
         inode_size_raise_locked(pages, end);
     }
     pages->sure_size = MAX(pages->sure_size, end);

@@ -54,6 +54,9 @@ bool inode_size_has_shrunk(struct inode *inode, uint64_t size);
 /* Whether it may have kept a larger one, by discarding a reply. */
 bool inode_size_was_larger(struct inode *inode, uint64_t size);
 
+/* The kernel's size has been seen to be no larger than the file's. */
+void inode_size_lowered(struct inode *inode, uint64_t size, uint32_t stamp);
+
 /* A request has succeeded after which the kernel raises its size to `end`, if
  * that is larger, without being given attributes. */
 void inode_size_extended(struct inode *inode, uint64_t end);

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
@@ -232,6 +233,49 @@ bool process_has_direct_io(pid_t thread)
     }
     (void)closedir(directory);
     return is_found;
+}
+
+static bool is_file(int at, const char *name, dev_t device, uint64_t number)
+{
+    struct statx known;
+
+    return statx(at, name, AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO,
+                 &known) == 0 &&
+           known.stx_ino == number &&
+           (device == 0 ||
+            makedev(known.stx_dev_major, known.stx_dev_minor) == device);
+}
+
+bool process_is_file(int fd, dev_t device, uint64_t number)
+{
+    return is_file(fd, "", device, number);
+}
+
+int process_open_file(pid_t thread, dev_t device, uint64_t number)
+{
+    char path[64];
+    const struct dirent *entry;
+    DIR *directory;
+    int fd = -1;
+    int at;
+
+    (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)thread);
+    directory = opendir(path);
+    if (directory == NULL) {
+        return -1;
+    }
+    at = dirfd(directory);
+    while (fd < 0 && (entry = next_entry(directory)) != NULL) {
+        if (is_file(at, entry->d_name, device, number)) {
+            fd = openat(at, entry->d_name, O_PATH | O_CLOEXEC);
+        }
+        if (fd >= 0 && !process_is_file(fd, device, number)) { /* reused */
+            (void)close(fd);
+            fd = -1;
+        }
+    }
+    (void)closedir(directory);
+    return fd;
 }
 
 static void add_thread(struct process_set *set, pid_t thread)

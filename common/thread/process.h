@@ -56,3 +56,11 @@ void process_set_free(struct process_set *set);
 /* Whether the thread's process has a descriptor with O_DIRECT. False if it is
  * not visible. */
 bool process_has_direct_io(pid_t thread);
+
+/* Whether the descriptor's file has this st_dev, unless that is 0, and this
+ * st_ino. Uses only cached attributes. */
+bool process_is_file(int fd, dev_t device, uint64_t number);
+
+/* Open that file with O_PATH, if the thread has a descriptor of it. Returns the
+ * new descriptor, or -1. */
+int process_open_file(pid_t thread, dev_t device, uint64_t number);

@@ -2,6 +2,7 @@
  * cleaning up after its death. */
 #pragma once
 
+#include <stdbool.h>
 #include <sys/types.h>
 
 #include "common/err.h"
@@ -17,3 +18,23 @@ MUST_CHECK int companion_spawn(char *name,
 
 /* In that process: take the name, and block all signals. */
 void companion_begin(const char *name);
+
+#define COMPANION_FDS_MAX 8u
+
+/* A message on a Unix socket of packets. */
+struct companion_message {
+    pid_t pid; /* the process that it concerns */
+    int fds[COMPANION_FDS_MAX];
+    size_t n_fds;
+};
+
+/* Does not wait. The descriptors stay the caller's.
+ * Errors: those of sendmsg(2) */
+MUST_CHECK int companion_send(int socket,
+                              const struct companion_message *message);
+
+/* `flags` are those of recvmsg(2). Returns whether there was a message. The
+ * caller owns its descriptors, and the unused ones are -1. */
+bool companion_receive(int socket,
+                       int flags,
+                       struct companion_message *ret_message);

@@ -19,7 +19,7 @@ fusefs_sources += files(
   'ops_snapshot.c',
   'ops_xattr.c',
   'overlay.c',
-  'seek_size.c',
+  'shrink.c',
   'snapdir.c',
   'statx.c',
   'syncfs.c',

@@ -11,6 +11,7 @@
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/echo_gate.h"
 #include "fusefs/ops/inflight.h"
+#include "fusefs/ops/shrink.h"
 #include "fusefs/ops/writebacks.h"
 
 #include "client/api/fs_known.h"
@@ -291,6 +292,7 @@ int ops_attach_cache(struct ops_context *context, dev_t device)
     const struct fs_cache_hooks hooks = { .invalidate_attr = invalidate_attr,
                                           .invalidate_data = invalidate_data,
                                           .raise_size = raise_size,
+                                          .lower_size = shrink_kernel_size,
                                           .prune = prune,
                                           .context = context,
                                           .device = device };

@@ -5,7 +5,6 @@
 #include "fusefs/ops/echo_gate.h"
 #include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/ops.h"
-#include "fusefs/ops/seek_size.h"
 
 #include "client/api/fs_outage.h"
 
@@ -78,7 +77,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         fs_cache_note_use(client, thread, ino);
         fs_cache_stat(client, thread, ino, reply, req);
     } else {
-        fs_cache_getattr(ops_handle(fi), thread, seek_size_lower, reply, req);
+        fs_cache_getattr(ops_handle(fi), thread, reply, req);
     }
     ops_leave();
 }

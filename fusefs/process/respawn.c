@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
+#include "fusefs/ops/companion.h"
 #include "fusefs/process/guard.h"
 #include "fusefs/system/fuseblk.h"
 
@@ -32,10 +33,7 @@
 /* An announcement has the descriptors up to the ledger, then the program. */
 #define N_KEPT (SUCCESSION_LEDGER + 1)
 
-union control {
-    char bytes[CMSG_SPACE((N_KEPT + 1) * sizeof(int))];
-    size_t alignment;
-};
+_Static_assert(N_KEPT < COMPANION_FDS_MAX, "an announcement is one message");
 
 struct parent {
     struct succession *succession; /* borrowed; NULL: it only waits */
@@ -59,10 +57,8 @@ static int open_proc(pid_t pid, const char *name, int flags)
 
 int respawn_announce(const struct succession *succession, pid_t pid)
 {
-    union control control = { { 0 } };
-    struct msghdr message = { .msg_iov = &(struct iovec){ &pid, sizeof pid },
-                              .msg_iovlen = 1 };
-    int fds[N_KEPT + 1];
+    struct companion_message message = { .pid = pid };
+    int *fds = message.fds;
     int rc;
 
     if (succession->fds[SUCCESSION_PARENT] < 0) {
@@ -71,32 +67,17 @@ int respawn_announce(const struct succession *succession, pid_t pid)
     memcpy(fds, succession->fds, N_KEPT * sizeof *fds);
     fds[N_KEPT] = open_proc(pid, "exe", O_PATH);
     if (fds[SUCCESSION_LEDGER] >= 0) {
-        struct cmsghdr *header = (void *)&control;
-
-        header->cmsg_level = SOL_SOCKET;
-        header->cmsg_type = SCM_RIGHTS;
-        header->cmsg_len =
-            CMSG_LEN((N_KEPT + (fds[N_KEPT] >= 0)) * sizeof *fds);
-        memcpy(CMSG_DATA(header), fds, sizeof fds);
-        message.msg_control = header;
-        message.msg_controllen = header->cmsg_len;
+        message.n_fds = N_KEPT + (fds[N_KEPT] >= 0);
     }
-    rc = sendmsg(succession->fds[SUCCESSION_PARENT], &message,
-                 MSG_NOSIGNAL | MSG_DONTWAIT) >= 0
-             ? 0
-             : -errno;
+    rc = companion_send(succession->fds[SUCCESSION_PARENT], &message);
     if (fds[N_KEPT] >= 0) {
         (void)close(fds[N_KEPT]);
     }
     return rc == -EPIPE || rc == -ECONNRESET ? 0 : rc;
 }
 
-static void keep_fds(struct parent *parent, struct cmsghdr *header)
+static void keep_fds(struct parent *parent, const int *fds)
 {
-    int fds[N_KEPT + 1];
-
-    memset(fds, -1, sizeof fds);
-    memcpy(fds, CMSG_DATA(header), header->cmsg_len - CMSG_LEN(0));
     for (enum succession_fd i = 0; i < N_KEPT; i++) {
         succession_close_fd(parent->succession, i);
         parent->succession->fds[i] = fds[i];
@@ -109,22 +90,13 @@ static void keep_fds(struct parent *parent, struct cmsghdr *header)
 
 static void read_announcements(struct parent *parent)
 {
-    for (;;) {
-        union control control;
-        struct msghdr message = { .msg_iov =
-                                      &(struct iovec){ &parent->client,
-                                                       sizeof parent->client },
-                                  .msg_iovlen = 1,
-                                  .msg_control = &control,
-                                  .msg_controllen = sizeof control };
+    struct companion_message message;
 
-        if (recvmsg(parent->socket, &message,
-                    MSG_DONTWAIT | MSG_CMSG_CLOEXEC) <= 0) {
-            return;
-        }
+    while (companion_receive(parent->socket, MSG_DONTWAIT, &message)) {
+        parent->client = message.pid;
         parent->has_served = true;
-        if (parent->succession != NULL && message.msg_controllen > 0) {
-            keep_fds(parent, (void *)&control);
+        if (parent->succession != NULL && message.n_fds > 0) {
+            keep_fds(parent, message.fds);
         }
         if (parent->is_stopping) {
             (void)kill(parent->client, SIGTERM);

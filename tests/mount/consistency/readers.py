@@ -177,6 +177,38 @@ def check_readers_after_a_cut():
                 assert found == [size, 0, 0, 0], f"{readers[0]} has read {found} of {size} bytes"
 
 
+def check_last_page_after_a_cut():
+    """The READ of one page cannot be refused. Other READs and local writes cross it."""
+    page = 4096
+    writer = os.open(THERE / "page", os.O_RDWR | os.O_CREAT)
+    far, *readers = [kind(os.open(HERE / "page", os.O_RDWR))
+                     for kind in [ways.Read, *ways.ASKING, ways.Sendfile]]
+    for way in readers:
+        os.posix_fadvise(way.fd, 0, 0, os.POSIX_FADV_RANDOM)
+
+    def write_until(stop):
+        while not stop.is_set():
+            os.pwrite(far.fd, b"x", 0)
+
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for n in range(min(N_CHANGES // 2, 500)):
+            way, size = readers[n % len(readers)], random.randrange(1, page)
+            os.pwrite(writer, b"x" * 200000, 0)
+            assert os.pread(far.fd, 1, 0) == b"x"
+            os.ftruncate(writer, page + size)
+            stop = threading.Event()
+            writes = pool.submit(write_until, stop)
+            try:
+                if type(way) in ways.SILENT:
+                    after_a_lock(way.fd)
+                beyond = pool.submit(far.read, 100000, page)
+                found = [len(way.read(page, page)), len(beyond.result())]
+            finally:
+                stop.set()
+            writes.result()
+            assert found == [size, 0], f"{way} has read {found} of {size} bytes"
+
+
 def check_write_beyond_the_end():
     """The kernel raises its size for a local write, over what another mount has appended."""
     for n, gap in enumerate((10, 5000)):
@@ -201,6 +233,7 @@ def main():
     check_truncations()
     check_seeks_after_cuts()
     check_readers_after_a_cut()
+    check_last_page_after_a_cut()
     check_write_beyond_the_end()
 
 

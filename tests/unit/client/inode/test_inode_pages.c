@@ -327,6 +327,18 @@ START_TEST(a_cut_during_a_refresh_limits_the_raise)
 }
 END_TEST
 
+START_TEST(a_write_beyond_a_cut_outdates_the_size_of_the_cut)
+{
+    uint32_t stamp = inode_size_stamp(inode);
+
+    shard_size = 10;
+    learn(inode, ++shard_version);
+    inode_size_extended(inode, 20);
+    (void)inode_size_export(inode, 10, stamp);
+    ck_assert_uint_eq(export_size(20), 20);
+}
+END_TEST
+
 /* The kernel would cut off the pages that a mapping has changed. */
 START_TEST(a_size_from_before_a_write_is_not_given_out_again)
 {
@@ -441,6 +453,7 @@ int main(void)
     tcase_add_test(tcase, only_a_read_write_handle_has_dirty_mappings);
     tcase_add_test(tcase, the_size_rises_only_after_the_pages_have_gone);
     tcase_add_test(tcase, a_cut_during_a_refresh_limits_the_raise);
+    tcase_add_test(tcase, a_write_beyond_a_cut_outdates_the_size_of_the_cut);
     tcase_add_test(tcase, a_size_from_before_a_write_is_not_given_out_again);
     tcase_add_test(tcase, the_scanner_raises_the_size_of_a_file_without_pages);
     tcase_add_test(tcase, a_write_beyond_the_end_drops_only_the_last_page);
