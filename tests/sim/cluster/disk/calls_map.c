@@ -36,7 +36,10 @@ void *sim_mmap64(void *hint,
     mapping->offset = offset;
     LIST_INSERT_HEAD(&descriptors()->mappings, mapping, link);
     if ((flags & MAP_ANONYMOUS) != 0) {
-        mapping->address = mmap(NULL, size, protection, flags, fd, 0);
+        /* All simulated processes have one address space. A shared mapping
+         * would let a branch of the run change the run itself. */
+        mapping->address =
+            mmap(NULL, size, protection, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
         assert(mapping->address != MAP_FAILED);
     } else {
         struct vnode *file = descriptor_get(fd)->vnode;
