@@ -446,6 +446,9 @@ int fs_cache_write(const struct fs_caller *caller,
     const struct write_result result = { file, *io, done, caller->context };
     int rc;
 
+    if (!io->is_writeback) {
+        inode_size_await_lowering(file->inode, io->offset + io->size);
+    }
     if (io->is_cached && !io->is_writeback) {
         inode_pages_fill(file->inode, UINT64_MAX);
         inode_stores_note_thread(file->inode, (uint32_t)caller->pid);

@@ -51,10 +51,10 @@ bool fs_cache_lower_size(const struct client *client,
         (!has_shrunk && !inode_size_was_larger(inode, shrunk.size))) {
         return false;
     }
+    inode_size_begin_lowering(inode);
     result = client->cache.lower_size(&shrunk);
-    if (result == FS_LOWERING_DONE) {
-        inode_size_lowered(inode, shrunk.size, stamp);
-    }
+    inode_size_end_lowering(
+        inode, result == FS_LOWERING_DONE ? shrunk.size : UINT64_MAX, stamp);
     return result == FS_LOWERING_BY_REPLY && has_shrunk;
 }
 

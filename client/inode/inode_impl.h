@@ -75,16 +75,17 @@ struct inode_pages {
     /* The kernel may have unread pages in this range, whose READs were refused.
      */
     uint64_t refused_from, refused_end;
-    int64_t refused_ms HINT;       /* the last time, or that of the load */
-    uint32_t n_turns TRANSIENT;    /* that have ended */
-    uint32_t n_awaited TRANSIENT;  /* jobs for which requests wait briefly */
-    uint32_t n_raises TRANSIENT;   /* see inode_size_stamp() */
-    uint32_t n_read_write REBUILT; /* handles opened with O_RDWR */
-    int32_t n_broken REBUILT;      /* see inode_pages_count_broken() */
-    uint32_t n_reading TRANSIENT;  /* see inode_pages_begin_read() */
-    uint32_t n_getattrs TRANSIENT; /* see inode_pages_begin_getattr() */
-    uint32_t n_scans_stale HINT;   /* scans that have found stale pages */
-    uint32_t kernel_rights HINT;   /* see inode_stores.c; 0: not known */
+    int64_t refused_ms HINT;        /* the last time, or that of the load */
+    uint32_t n_lowerings TRANSIENT; /* see inode_size_begin_lowering() */
+    uint32_t n_turns TRANSIENT;     /* that have ended */
+    uint32_t n_awaited TRANSIENT;   /* jobs for which requests wait briefly */
+    uint32_t n_raises TRANSIENT;    /* see inode_size_stamp() */
+    uint32_t n_read_write REBUILT;  /* handles opened with O_RDWR */
+    int32_t n_broken REBUILT;       /* see inode_pages_count_broken() */
+    uint32_t n_reading TRANSIENT;   /* see inode_pages_begin_read() */
+    uint32_t n_getattrs TRANSIENT;  /* see inode_pages_begin_getattr() */
+    uint32_t n_scans_stale HINT;    /* scans that have found stale pages */
+    uint32_t kernel_rights HINT;    /* see inode_stores.c; 0: not known */
     struct inode_stores stores HINT;
     bool was_opened REBUILT;
     bool was_exported REBUILT; /* the kernel has been given a size */

@@ -47,6 +47,10 @@
 /* The longest wait for the turn of another READ. */
 #define TURN_MS 1000
 
+/* The longest delay of a write by inode_size_await_lowering(). The kernel may
+ * be waiting for the page of that write. */
+#define LOWERING_MS 20
+
 uint32_t inode_size_stamp(struct inode *inode)
 {
     LOCK_GUARD(&inode->table->lock);
@@ -314,13 +318,39 @@ bool inode_size_was_larger(struct inode *inode, uint64_t size)
     return size < inode->pages.longest_size;
 }
 
-void inode_size_lowered(struct inode *inode, uint64_t size, uint32_t stamp)
+void inode_size_begin_lowering(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.n_lowerings++;
+}
+
+void inode_size_end_lowering(struct inode *inode, uint64_t size, uint32_t stamp)
 {
     struct inode_pages *pages = &inode->pages;
 
     LOCK_GUARD(&inode->table->lock);
+    assert(pages->n_lowerings > 0);
+    pages->n_lowerings--;
     if (stamp == pages->n_raises) {
         pages->longest_size = MIN(pages->longest_size, size);
+    }
+    inode_pages_wake_locked(inode);
+}
+
+/* A write from the last page on must not wait: see fusefs/ops/shrink.h. */
+void inode_size_await_lowering(struct inode *inode, uint64_t end)
+{
+    uint64_t page_size = (unsigned)getpagesize();
+    int64_t until_ms;
+
+    LOCK_GUARD(&inode->table->lock);
+    if (inode->pages.n_lowerings == 0 || inode->table->pages_worker == NULL ||
+        end > inode->attr.size / page_size * page_size) {
+        return;
+    }
+    until_ms = clock_mono_ms() + LOWERING_MS;
+    while (inode->pages.n_lowerings > 0 &&
+           inode_pages_wait_locked(inode, until_ms)) {
     }
 }
 

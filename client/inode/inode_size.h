@@ -54,8 +54,16 @@ bool inode_size_has_shrunk(struct inode *inode, uint64_t size);
 /* Whether it may have kept a larger one, by discarding a reply. */
 bool inode_size_was_larger(struct inode *inode, uint64_t size);
 
-/* The kernel's size has been seen to be no larger than the file's. */
-void inode_size_lowered(struct inode *inode, uint64_t size, uint32_t stamp);
+/* Bracket an attempt to give the kernel a smaller size, which was determined
+ * after `stamp`. `size` is UINT64_MAX if the attempt has failed. */
+void inode_size_begin_lowering(struct inode *inode);
+void inode_size_end_lowering(struct inode *inode,
+                             uint64_t size,
+                             uint32_t stamp);
+
+/* Call before a write that ends at `end`. Waits briefly during such an attempt,
+ * which a stream of writes would cross every time. */
+void inode_size_await_lowering(struct inode *inode, uint64_t end);
 
 /* A request has succeeded after which the kernel raises its size to `end`, if
  * that is larger, without being given attributes. */

@@ -19,7 +19,7 @@
 #define CHILD_MS 1000
 
 /* Each of its calls can be crossed too. */
-#define ATTEMPTS 100
+#define ATTEMPTS 20
 
 /* A job is a message with the file, and the writing end of a pipe. The child
  * closes them in that order, so that the file no longer keeps the mount busy

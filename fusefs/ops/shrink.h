@@ -8,8 +8,9 @@
  * process calls stat on its descriptor, until the kernel has taken the size. A
  * thread of the client could not be killed while it waited for the client.
  *
- * A READ must never be held like that. The kernel's truncation of its pages
- * would wait for it, and would then discard what mappings have stored since.
+ * No READ or WRITE from the new last page on may be held for this. The kernel's
+ * truncation of its pages would wait for that request, and would then discard
+ * what mappings have stored since.
  *
  * Thread-safe. */
 #pragma once
