@@ -3,7 +3,9 @@
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
+#include <sched.h>
 #include <semaphore.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "common/clock.h"
@@ -11,6 +13,9 @@
 
 /* How long to send no batches to a node of a release that ignores them. */
 #define UNSUPPORTED_MS 60000
+
+/* With fewer gets in progress, hardly any would join a leader that yields. */
+#define YIELD_GETS_MIN 5u
 
 /* Lives on its leader's stack. */
 struct batch {
@@ -33,6 +38,7 @@ struct lane {
 struct get_merger {
     struct block_io *io; /* borrowed */
     int64_t hold_ms;
+    atomic_uint n_gets;      /* in progress */
     pthread_mutex_t lock;    /* guards the lanes and their open batches */
     struct hash_table lanes; /* owned, by node id */
 };
@@ -111,20 +117,25 @@ static void follow_and_unlock(struct get_merger *merger,
     op->context = NULL;
 }
 
-/* Keep the batch open while the node is busy with an earlier RPC. It stays open
- * until its leader runs again, which takes a while on a busy machine. */
+/* Keep the batch open while the node is busy with an earlier RPC, or else while
+ * the threads run that are waiting for a processor. It stays open until its
+ * leader runs again, which takes a while on a busy machine. */
 static void gather_locked(struct get_merger *merger,
                           struct lane *lane,
                           struct batch *batch)
 {
     int64_t until_ms = lane->sent_ms + merger->hold_ms;
 
-    if (lane->n_running == 0 || clock_mono_ms() >= until_ms) {
-        return;
-    }
+    assert(lane->open == NULL);
     lane->open = batch;
-    while (lane->open == batch && lane->n_running > 0 &&
-           clock_cond_wait(&lane->changed, &merger->lock, until_ms)) {
+    if (lane->n_running > 0 && clock_mono_ms() < until_ms) {
+        while (lane->open == batch && lane->n_running > 0 &&
+               clock_cond_wait(&lane->changed, &merger->lock, until_ms)) {
+        }
+    } else if (lane->n_running == 0 && merger->n_gets >= YIELD_GETS_MIN) {
+        (void)pthread_mutex_unlock(&merger->lock);
+        (void)sched_yield();
+        (void)pthread_mutex_lock(&merger->lock);
     }
     if (lane->open == batch) {
         lane->open = NULL;
@@ -199,11 +210,13 @@ int get_merger_run(struct get_merger *merger, struct block_op *op)
         (void)pthread_mutex_unlock(&merger->lock);
         return lane == NULL ? -ENOMEM : -ENOSYS;
     }
+    merger->n_gets++;
     if (lane->open != NULL) {
         follow_and_unlock(merger, lane, op);
     } else {
         lead_and_unlock(merger, lane, queue, op);
     }
+    merger->n_gets--;
     return op->rc;
 }
 

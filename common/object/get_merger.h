@@ -4,7 +4,10 @@
  * A get for a node that has no RPC in flight is sent immediately. Otherwise its
  * thread becomes the *leader* of a batch and waits, briefly, for that RPC to
  * end. Gets that arrive meanwhile join the batch, and their threads sleep until
- * the leader has the reply. This trades latency for processor time. */
+ * the leader has the reply. This trades latency for processor time.
+ *
+ * While many gets are in progress, a get for an idle node leads a batch too,
+ * and yields the processor once before it is sent. */
 #pragma once
 
 #include <stdbool.h>

@@ -2,6 +2,7 @@
  * small reads of objects by way of the merger. */
 #include <errno.h>
 #include <pthread.h>
+#include <sched.h>
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <unistd.h>
@@ -30,6 +31,17 @@ static atomic_uint n_rpcs;
 static bool is_old_node;
 
 static _Thread_local struct block_op *started;
+
+static atomic_bool is_preempted;
+
+/* Replaces the C library's. */
+int sched_yield(void)
+{
+    while (is_preempted) {
+        (void)usleep(1000);
+    }
+    return 0;
+}
 
 static void start(struct block_io *io,
                   struct block_queue *queue,
@@ -135,6 +147,22 @@ START_TEST(gets_for_a_busy_node_share_the_next_rpc)
     add_get(1, 2, 3);
     ck_assert_uint_eq(finish(), 0);
     ck_assert_uint_eq(n_rpcs, 3);
+    end();
+}
+END_TEST
+
+START_TEST(many_gets_share_an_rpc_for_an_idle_node)
+{
+    begin(2 * PATIENCE_MS);
+    is_preempted = true;
+    for (unsigned node = 1; node <= 4; node++) {
+        add_get(node, node, 0);
+    }
+    add_get(5, 4, 1);
+    add_get(5, 4, 2);
+    is_preempted = false;
+    ck_assert_uint_eq(finish(), 0);
+    ck_assert_uint_eq(n_rpcs, 5);
     end();
 }
 END_TEST
@@ -288,6 +316,7 @@ int main(void)
 
     tcase_set_timeout(tcase, 90);
     tcase_add_test(tcase, gets_for_a_busy_node_share_the_next_rpc);
+    tcase_add_test(tcase, many_gets_share_an_rpc_for_an_idle_node);
     tcase_add_test(tcase, a_full_batch_does_not_wait);
     tcase_add_test(tcase, a_slow_rpc_does_not_hold_up_the_next);
     tcase_add_test(tcase, an_old_node_gets_no_second_batch);
