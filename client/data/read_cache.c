@@ -101,7 +101,7 @@ struct touched {
 struct read_cache {
     struct objio *objio CACHED;      /* borrowed */
     struct io_window *window CACHED; /* borrowed */
-    uint64_t limit CACHED;           /* bytes */
+    _Atomic uint64_t limit CACHED;   /* bytes */
     pthread_mutex_t lock;            /* guards all below and the entries */
     pthread_cond_t done;             /* an entry is no longer LOADING */
     struct read_cache_stats stats CACHED;
@@ -251,6 +251,13 @@ static void evict(struct read_cache *cache, size_t size)
         }
         entry = newer;
     }
+}
+
+void read_cache_set_limit(struct read_cache *cache, uint64_t limit)
+{
+    LOCK_GUARD(&cache->lock);
+    cache->limit = limit;
+    evict(cache, 0);
 }
 
 /* A new entry in the cache. NULL when out of memory or credit. */

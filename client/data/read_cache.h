@@ -46,6 +46,9 @@ MUST_CHECK int read_cache_new(struct objio *objio,
  * allowed. */
 void read_cache_free(struct read_cache *cache);
 
+/* Change the limit, and evict what exceeds it. */
+void read_cache_set_limit(struct read_cache *cache, uint64_t limit);
+
 /* Bytes in a chunk of the object. */
 uint32_t read_cache_chunk_size(const struct object_info *object);
 

@@ -27,9 +27,11 @@
 #define HUGE_PAGE_SIZE ((uintptr_t)2 << 20)
 
 struct write_memory {
-    pthread_mutex_t lock;                /* guards all below */
-    pthread_cond_t changed;              /* `changes` was incremented */
-    uint64_t limit REBUILT;              /* bytes */
+    pthread_mutex_t lock;   /* guards all below */
+    pthread_cond_t changed; /* `changes` was incremented */
+    uint64_t limit REBUILT; /* bytes */
+    uint64_t loan HINT;     /* see write_memory_set_loan() */
+    _Atomic uint64_t n_overflows HINT;
     _Atomic uint64_t used REBUILT;       /* bytes in buffers that live */
     _Atomic uint64_t small_used REBUILT; /* of those, in small files */
     size_t stripe_size REBUILT;        /* bytes of an ordinary stripe buffer */
@@ -130,12 +132,23 @@ static uint8_t *recycle_locked(struct write_memory *memory, size_t size)
     return NULL;
 }
 
+static bool is_full_locked(const struct write_memory *memory, size_t size)
+{
+    uint64_t limit = memory->limit;
+
+    if (memory->loan > 0) {
+        assert(memory->free_size <= memory->limit / 3);
+        limit += memory->loan + memory->limit / 3 - memory->free_size;
+    }
+    return memory->used > 0 && memory->used + size > limit;
+}
+
 static bool must_wait_locked(const struct write_memory *memory, size_t size)
 {
     unsigned backlog =
         memory->streams_size > 0 ? BACKLOG_LARGE_MAX : BACKLOG_MAX;
 
-    return (memory->used > 0 && memory->used + size > memory->limit) ||
+    return is_full_locked(memory, size) ||
            (size >= memory->stripe_size &&
             memory->n_unsent >= memory->window + backlog);
 }
@@ -163,6 +176,7 @@ int write_memory_take(struct write_memory *memory,
 
     (void)pthread_mutex_lock(&memory->lock);
     if (!force && must_wait_locked(memory, size)) {
+        memory->n_overflows += is_full_locked(memory, size);
         (void)pthread_mutex_unlock(&memory->lock);
         return -EAGAIN;
     }
@@ -295,6 +309,22 @@ void write_memory_wait_release(struct write_memory *memory, int64_t timeout_ms)
     while (memory->changes == changes && memory->used > 0 &&
            clock_cond_wait(&memory->changed, &memory->lock, until_ms)) {
     }
+}
+
+bool write_memory_set_loan(struct write_memory *memory, uint64_t size)
+{
+    LOCK_GUARD(&memory->lock);
+    if (size < memory->loan && memory->used > memory->limit + size) {
+        return false;
+    }
+    memory->loan = size;
+    note_change(memory);
+    return true;
+}
+
+uint64_t write_memory_overflows(struct write_memory *memory)
+{
+    return memory->n_overflows;
 }
 
 uint64_t write_memory_used(struct write_memory *memory)

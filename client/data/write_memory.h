@@ -77,3 +77,11 @@ uint64_t write_memory_used(struct write_memory *memory);
 
 /* Whether more than half of the limit is in use. */
 bool write_memory_is_scarce(struct write_memory *memory);
+
+/* Allow `size` bytes beyond the limit. Unless that is 0, the room of the free
+ * buffers can be used too. Returns false if the old loan is still in use. */
+MUST_CHECK bool write_memory_set_loan(struct write_memory *memory,
+                                      uint64_t size);
+
+/* How often write_memory_take() has found the memory full. */
+uint64_t write_memory_overflows(struct write_memory *memory);

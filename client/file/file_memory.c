@@ -10,12 +10,18 @@
  * The background writeback does both each time a part of the memory has been
  * written, while the writers fill the rest. If it falls behind, they wait for
  * it. If it is idle or blocked, one of them sheds. Only if that frees nothing,
- * as when the nodes have lost the blocks, does it flush open files. */
+ * as when the nodes have lost the blocks, does it flush open files.
+ *
+ * A sync costs a hard disk two flushes, and a seek for each stream. If slow
+ * syncs hold up the writers, they therefore get half of the read cache as a
+ * *loan*, and shed only when that is full too. The nodes write to their disks
+ * meanwhile. */
 #include "client/file/file_memory.h"
 
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "common/clock.h"
 #include "common/object/partial_sync.h"
 
 #include "client/file/flush_batch.h"
@@ -27,6 +33,10 @@
 /* It also begins once so many closed files are pending, which fill messages.
  * The shards then work while the program does, and not after it. */
 #define ROUND_FILES 256u
+
+/* Shedding that takes this long renews the loan, for LOAN_MS. */
+#define SLOW_SHED_MS 50
+#define LOAN_MS      10000
 
 /* How long to wait for buffers that the network still holds. */
 #define RELEASE_WAIT_MS 1000
@@ -64,9 +74,10 @@ static void add_objects(struct objects *objects, const struct pending *pending)
 
 /* Shed the objects of more than `size` bytes. All use one mark, so they share
  * one sync of each node. A failure leaves the bytes in memory, and the file's
- * next flush deals with it. */
-static void shed(struct file_store *store, uint64_t size)
+ * next flush deals with it. Returns whether it has succeeded, but slowly. */
+static bool shed(struct file_store *store, uint64_t size)
 {
+    int64_t start_ms = clock_mono_ms();
     struct file_list files = file_list_dirty(store);
     uint64_t mark = objio_mark(store->config.objio);
     struct objects objects = { .n = 0 };
@@ -89,6 +100,35 @@ static void shed(struct file_store *store, uint64_t size)
         log_object_unref(objects.list[i]);
     }
     free(objects.list);
+    return rc == 0 && clock_mono_ms() - start_ms >= SLOW_SHED_MS;
+}
+
+/* ----------------------------------------------------------------- the loan */
+
+/* Only the thread that makes room may call this. */
+static bool set_loan(struct file_store *store, bool is_lent)
+{
+    uint64_t own = store->config.cache_size / READ_CACHE_PART;
+    uint64_t loan = is_lent ? own / 2 : 0;
+
+    if (!write_memory_set_loan(store->memory, loan)) {
+        return false;
+    }
+    read_cache_set_limit(store->cache, own - loan);
+    store->loan_until_ms = is_lent ? clock_mono_ms() + LOAN_MS : 0;
+    return true;
+}
+
+bool file_memory_repay(struct file_store *store, bool is_idle)
+{
+    bool is_repaid = store->loan_until_ms == 0;
+
+    if (!is_repaid && (is_idle || clock_mono_ms() >= store->loan_until_ms) &&
+        write_memory_begin_room(store->memory)) {
+        is_repaid = set_loan(store, false);
+        write_memory_made_room(store->memory);
+    }
+    return is_repaid;
 }
 
 /* ----------------------------------------------------------------- flushing */
@@ -116,10 +156,17 @@ struct flush_result file_memory_write_behind(struct file_store *store)
     if (store->promised > 0) {
         result = commit_closed(store);
     }
-    if (write_memory_begin_room(store->memory)) {
+    if (store->loan_until_ms == 0 && write_memory_begin_room(store->memory)) {
+        uint64_t n_overflows = write_memory_overflows(store->memory);
         /* A close can promise a small file only while all of it is in memory.
          */
-        shed(store, write_memory_is_scarce(store->memory) ? 0 : LOG_KEPT_MAX);
+        uint64_t kept =
+            write_memory_is_scarce(store->memory) ? 0 : LOG_KEPT_MAX;
+
+        if (shed(store, kept) &&
+            write_memory_overflows(store->memory) != n_overflows) {
+            (void)set_loan(store, true);
+        }
         write_memory_made_room(store->memory);
     }
     return result;
@@ -141,14 +188,17 @@ int file_memory_wait(struct file_store *store, uint64_t changes)
 {
     uint64_t before = write_memory_used(store->memory);
     size_t n = 1;
+    bool is_slow;
     int rc = 0;
 
     if (write_memory_wait(store->memory, changes)) {
         return 0;
     }
-    shed(store, 0);
+    is_slow = shed(store, 0);
     if (write_memory_changes(store->memory) == changes) {
         rc = commit_oldest(store, &n);
+    } else if (is_slow) {
+        (void)set_loan(store, true);
     }
     write_memory_made_room(store->memory);
     if (n == 0) {

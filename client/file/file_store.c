@@ -114,8 +114,9 @@ static int64_t trim_when_idle(struct file_store *store)
 {
     struct ledger *ledger = store->config.meta->ledger;
     int64_t now_ms = clock_mono_ms();
+    bool is_idle = !file_store_has_unsaved(store);
 
-    if (file_store_has_unsaved(store)) {
+    if (!file_memory_repay(store, is_idle) || !is_idle) {
         store->trim_ms = now_ms + TRIM_AFTER_MS;
         return FILE_STORE_TICK_MS;
     }
@@ -241,7 +242,7 @@ static int init_parts(struct file_store *store)
     struct log_env *env = &store->env;
     /* A quarter of the writers' half is for free buffers. */
     uint64_t write_limit = config->cache_size / 8 * 3;
-    uint64_t cache_limit = config->cache_size / 2;
+    uint64_t cache_limit = config->cache_size / READ_CACHE_PART;
     int rc;
 
     if (config->writeback_ms == 0) {

@@ -52,6 +52,7 @@ struct file_store {
     _Atomic uint64_t n_commits REBUILT;     /* the last file_commit.id */
     _Atomic uint64_t recorded_size REBUILT; /* the sum over the files */
     _Atomic uint64_t written_size HINT;     /* see file_memory.c */
+    _Atomic int64_t loan_until_ms HINT;     /* likewise; 0: there is no loan */
     _Atomic uint64_t closed_since HINT;     /* of the latest promised file */
     _Atomic bool has_large_files HINT;      /* the latest closed file was one */
     int64_t trim_ms HINT; /* when writeback trims the ledger */
