@@ -38,6 +38,9 @@
 #define SLOW_SHED_MS 50
 #define LOAN_MS      10000
 
+/* More dirty files than this are not streams, and gain nothing by a loan. */
+#define LOAN_FILES_MAX 64u
+
 /* How long to wait for buffers that the network still holds. */
 #define RELEASE_WAIT_MS 1000
 
@@ -74,13 +77,15 @@ static void add_objects(struct objects *objects, const struct pending *pending)
 
 /* Shed the objects of more than `size` bytes. All use one mark, so they share
  * one sync of each node. A failure leaves the bytes in memory, and the file's
- * next flush deals with it. Returns whether it has succeeded, but slowly. */
+ * next flush deals with it. Returns whether it has shown the need for a loan.
+ */
 static bool shed(struct file_store *store, uint64_t size)
 {
     int64_t start_ms = clock_mono_ms();
     struct file_list files = file_list_dirty(store);
     uint64_t mark = objio_mark(store->config.objio);
     struct objects objects = { .n = 0 };
+    bool has_streams = files.n <= LOAN_FILES_MAX;
     int rc = 0;
 
     for (size_t i = 0; i < files.n; i++) {
@@ -100,7 +105,7 @@ static bool shed(struct file_store *store, uint64_t size)
         log_object_unref(objects.list[i]);
     }
     free(objects.list);
-    return rc == 0 && clock_mono_ms() - start_ms >= SLOW_SHED_MS;
+    return rc == 0 && has_streams && clock_mono_ms() - start_ms >= SLOW_SHED_MS;
 }
 
 /* ----------------------------------------------------------------- the loan */

@@ -2,6 +2,7 @@
  * their bytes until then (W7). All nodes lose power at different moments. */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include <check.h>
@@ -9,6 +10,8 @@
 #include "common/clock.h"
 #include "tests/lib/file_fixture.h"
 #include "tests/run_suite.h"
+
+#include "client/file/file_store.h"
 
 #define STRIPE ((size_t)1 << 20)
 #define NEW    (bytes + 4 * STRIPE) /* differs from what write_at() writes */
@@ -139,10 +142,17 @@ START_TEST(blocks_that_all_nodes_have_lost_are_stored_again)
 }
 END_TEST
 
+static bool has_loan(void)
+{
+    return file_fake_store(fake)->loan_until_ms != 0;
+}
+
+/* A busy machine can make the syncs slow enough for a loan. */
 START_TEST(a_stream_outlasts_power_cuts_within_its_memory)
 {
     struct file *file = create_file(INO);
     struct file_store_stats stats;
+    bool has_borrowed = false;
 
     for (uint64_t at = 0; at < 2 * LONG_SIZE; at += STRIPE) {
         write_stripes(file, at, STRIPE);
@@ -150,11 +160,43 @@ START_TEST(a_stream_outlasts_power_cuts_within_its_memory)
             file_fake_restart_all(fake, true);
         }
         file_store_get_stats(file_fake_store(fake), &stats);
-        ck_assert_uint_le(stats.write_bytes, CACHE * 5 / 8);
+        has_borrowed = has_borrowed || has_loan();
+        ck_assert_uint_le(stats.write_bytes,
+                          has_borrowed ? CACHE : CACHE * 5 / 8);
     }
     ck_assert_int_eq(file_flush(file), 0);
     check_stripes(INO, 0, 2 * LONG_SIZE);
     file_put(file);
+}
+END_TEST
+
+START_TEST(slow_syncs_let_a_stream_borrow_from_the_read_cache)
+{
+    struct file *read = synced_file(file_fake_store(fake), INO + 1, PERIOD);
+    struct file *file = create_file(INO);
+    struct file_store_stats stats;
+    uint64_t most = 0;
+    int64_t until_ms;
+
+    ck_assert(reads_back(read, 0, PERIOD));
+    file_fake_set_delay(fake, 60);
+    for (uint64_t at = 0; at < 2 * LONG_SIZE; at += STRIPE) {
+        write_stripes(file, at, STRIPE);
+        file_store_get_stats(file_fake_store(fake), &stats);
+        ck_assert_uint_le(stats.write_bytes + stats.read_bytes, CACHE);
+        most = MAX(most, stats.write_bytes);
+    }
+    ck_assert_uint_gt(most, CACHE * 5 / 8);
+    file_fake_set_delay(fake, 0);
+    file_fake_restart_all(fake, true);
+    ck_assert_int_eq(file_flush(file), 0);
+    check_stripes(INO, 0, 2 * LONG_SIZE);
+    for (until_ms = clock_mono_ms() + PATIENCE_MS; has_loan();) {
+        ck_assert_int_lt(clock_mono_ms(), until_ms);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
+    }
+    file_put(file);
+    file_put(read);
 }
 END_TEST
 
@@ -342,6 +384,7 @@ int main(void)
     tcase_add_test(tcase, a_stream_outlasts_power_cuts_within_its_memory);
     tcase_add_test(tcase,
                    streams_free_their_memory_without_ending_their_objects);
+    tcase_add_test(tcase, slow_syncs_let_a_stream_borrow_from_the_read_cache);
     tcase_add_test(tcase, the_files_of_a_batch_share_one_sync);
     tcase_add_loop_test(tcase, an_overwrite_is_sent_again_if_some_nodes_lose_it,
                         0, 2);
