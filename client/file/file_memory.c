@@ -23,6 +23,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/object/partial_sync.h"
+#include "common/resident.h"
 
 #include "client/file/flush_batch.h"
 
@@ -120,6 +121,10 @@ static bool set_loan(struct file_store *store, bool is_lent)
         return false;
     }
     read_cache_set_limit(store->cache, own - loan);
+    /* The buffers of one side do not fit the holes that the other has left. */
+    if (is_lent != (store->loan_until_ms != 0)) {
+        (void)resident_trim(0);
+    }
     store->loan_until_ms = is_lent ? clock_mono_ms() + LOAN_MS : 0;
     return true;
 }

@@ -15,6 +15,8 @@
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/companion.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* The child's requests wait while the client is handed over. */
 #define CHILD_MS 1000
 
@@ -32,8 +34,8 @@ enum {
 
 /* The child starts with the first job, and ends with the client. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static int child_socket = -1;
-static pid_t child_pid;
+static int child_socket REBUILT = -1;
+static pid_t child_pid REBUILT;
 
 /* Sends no request. UINT64_MAX after an error. */
 static uint64_t kernel_size(int fd)
