@@ -108,12 +108,6 @@ void fs_cache_invalidate_data(void *context,
                               uint64_t length);
 void fs_cache_raise_size(void *context, uint64_t ino, uint64_t size);
 
-/* If the cache may have a larger size than the file, lower it before `thread`
- * reads. Returns whether that is left to a reply with attributes. */
-bool fs_cache_lower_size(const struct client *client,
-                         struct inode *inode,
-                         uint32_t thread);
-
 /* The reply to the current request will raise the cache's size. It changes no
  * bytes before `offset`. */
 void fs_cache_expect_growth(const struct client *client,
@@ -402,6 +396,12 @@ MUST_CHECK int fs_remove_capability(struct client *client, struct inode *inode);
 
 /* Mark the pages stale if the file has changed. Errors: as fs_attr_get() */
 MUST_CHECK int fs_cache_revalidate(struct client *client, struct inode *inode);
+
+/* If the cache may have a larger size than the file, lower it before `thread`
+ * reads. Returns whether that is left to a reply with attributes. */
+bool fs_cache_lower_size(const struct client *client,
+                         struct inode *inode,
+                         uint32_t thread);
 
 /* Call `done` with 0 once the cache has no stale page of `locked`, nor of any
  * file that the thread's process has mapped. `thread` may be 0. */

@@ -6,6 +6,7 @@
 
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/inode/inode_size.h"
 #include "client/inode/inode_stores.h"
 
 int fs_cache_revalidate(struct client *client, struct inode *inode)
@@ -28,6 +29,31 @@ void fs_cache_check_pages(struct client *client, struct inode *inode)
         fs_cache_revalidate(client, inode) != 0) {
         inode_pages_mark_stale(inode, 0);
     }
+}
+
+bool fs_cache_lower_size(const struct client *client,
+                         struct inode *inode,
+                         uint32_t thread)
+{
+    const uint32_t stamp = inode_size_stamp(inode);
+    const struct fs_shrunk_file shrunk = {
+        .thread = thread,
+        .device = client->cache.device,
+        .number = fs_st_ino(client, inode_number(inode)),
+        .size = fs_attr_last(inode).size,
+    };
+    const bool has_shrunk = inode_size_has_shrunk(inode, shrunk.size);
+    enum fs_lowering result;
+
+    if (client->cache.lower_size == NULL ||
+        (!has_shrunk && !inode_size_was_larger(inode, shrunk.size))) {
+        return false;
+    }
+    inode_size_begin_lowering(inode);
+    result = client->cache.lower_size(&shrunk);
+    inode_size_end_lowering(
+        inode, result == FS_LOWERING_DONE ? shrunk.size : UINT64_MAX, stamp);
+    return result == FS_LOWERING_BY_REPLY && has_shrunk;
 }
 
 struct refresh {

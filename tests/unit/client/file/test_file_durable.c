@@ -183,7 +183,8 @@ START_TEST(slow_syncs_let_a_stream_borrow_from_the_read_cache)
     for (uint64_t at = 0; at < 2 * LONG_SIZE; at += STRIPE) {
         write_stripes(file, at, STRIPE);
         file_store_get_stats(file_fake_store(fake), &stats);
-        ck_assert_uint_le(stats.write_bytes + stats.read_bytes, CACHE);
+        ck_assert_uint_le(stats.write_bytes + stats.read_bytes,
+                          (uint64_t)CACHE);
         most = MAX(most, stats.write_bytes);
     }
     ck_assert_uint_gt(most, CACHE * 5 / 8);
