@@ -229,7 +229,7 @@ MUST_CHECK int raft_node_view(struct raft_node *node,
                               struct raft_view *ret_view);
 
 /* The node that has just sent entries or a snapshot to a replica which does not
- * run here, or 0. Callable from any thread. */
+ * run here or knows no leader, or 0. Callable from any thread. */
 uint32_t raft_node_heard_leader(struct raft_node *node, uint32_t group);
 
 /* Run `function` on the raft thread with the group and the current time, and

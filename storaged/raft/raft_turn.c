@@ -104,8 +104,8 @@ static void send_all(struct raft_node *node)
  */
 #define HEARD_MS 3000
 
-/* If the map lists only replicas that cannot run, as on full disks, callers
- * have no other way to find the leader. */
+/* If the map lists only replicas that cannot run or cannot install a snapshot,
+ * as on full disks, callers have no other way to find the leader. */
 static void note_leader(struct raft_node *node,
                         const Gabion__RaftMessage *message)
 {
@@ -127,15 +127,18 @@ static void do_messages(struct raft_node *node, struct node_frame *frames)
         for (size_t i = 0; i < item->frame->n_message; i++) {
             const Gabion__RaftMessage *message = item->frame->message[i];
             struct node_replica *replica = node_find(node, message->group);
+            bool is_running =
+                replica != NULL && replica->state == REPLICA_RUNNING;
 
-            if (replica != NULL && replica->state == REPLICA_RUNNING) {
+            if (!is_running || replica->view.leader_node == 0) {
+                note_leader(node, message);
+            }
+            if (is_running) {
                 raft_idle_receive(&replica->idle, node->now_ms,
                                   replica->view.committed, message);
                 replica_after(replica, raft_group_receive(
                                            replica->raft,
                                            replica_now_ms(replica), message));
-            } else {
-                note_leader(node, message);
             }
         }
         gabion__raft_frame__free_unpacked(item->frame, NULL);

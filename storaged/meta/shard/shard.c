@@ -295,7 +295,7 @@ uint32_t shard_leader_node(struct shard *shard)
 {
     struct raft_view view;
 
-    return shard_view(shard, &view) == 0
+    return shard_view(shard, &view) == 0 && view.leader_node != 0
                ? view.leader_node
                : raft_node_heard_leader(shard->config.host->raft,
                                         shard->config.id.shard);
