@@ -695,7 +695,8 @@ static void install(uint32_t number)
                      0);
 }
 
-START_TEST(a_late_replica_installs_a_copy)
+/* Node 4 joins when the logs no longer have the first entries. */
+static void join_late(void)
 {
     struct raft_member member;
 
@@ -714,12 +715,66 @@ START_TEST(a_late_replica_installs_a_copy)
     join_group(4);
     call_leader(set_member, &member);
     fake_wait(&world, wants_install, 4, 0, "to install");
+}
+
+START_TEST(a_late_replica_installs_a_copy)
+{
+    join_late();
     install(4);
     fake_commit(&world, 1, 11);
     wait_applied(4, 11);
     ck_assert_uint_ne(fake_find(machine_of(4, 1), 1), 0);
     fake_stop(&world, 4);
     fake_check(&world, 1);
+    fake_close(&world);
+}
+END_TEST
+
+/* ------------------------------------------------------ hints at the leader
+ */
+
+static bool hears_leader(struct fake_world *in, uint32_t number, uint64_t any)
+{
+    (void)any;
+    return raft_node_heard_leader(in->node[number].raft, 1) ==
+           fake_leader(in, 1, 0);
+}
+
+static bool hears_none(struct fake_world *in, uint32_t number, uint64_t any)
+{
+    (void)any;
+    return raft_node_heard_leader(in->node[number].raft, 1) == 0;
+}
+
+START_TEST(a_node_without_its_replica_names_the_leader_while_it_hears_it)
+{
+    struct raft_member member;
+
+    fake_open(&world, 4, 1, 3);
+    member =
+        (struct raft_member){ machine_of(4, 1)->replica, 4, MEMBER_STANDBY };
+    fake_commit(&world, 1, 1);
+    ck_assert(hears_none(&world, 4, 0));
+    call_leader(set_member, &member);
+    fake_wait(&world, hears_leader, 4, 0, "for a hint");
+    fake_cut(&world, 4, true);
+    fake_wait(&world, hears_none, 4, 0, "for the end of the hint");
+    fake_close(&world);
+}
+END_TEST
+
+static bool has_only_hint(struct fake_world *in, uint32_t number, uint64_t any)
+{
+    struct raft_view view;
+
+    ck_assert_int_eq(raft_node_view(in->node[number].raft, 1, &view), 0);
+    return view.leader_node == 0 && hears_leader(in, number, any);
+}
+
+START_TEST(a_replica_that_waits_for_its_copy_names_the_leader)
+{
+    join_late();
+    fake_wait(&world, has_only_hint, 4, 0, "for a hint");
     fake_close(&world);
 }
 END_TEST
@@ -751,6 +806,9 @@ int main(void)
     tcase_add_test(tcase, a_machine_that_cannot_start_is_not_added);
     tcase_add_test(tcase, members_change_through_calls);
     tcase_add_test(tcase, a_late_replica_installs_a_copy);
+    tcase_add_test(
+        tcase, a_node_without_its_replica_names_the_leader_while_it_hears_it);
+    tcase_add_test(tcase, a_replica_that_waits_for_its_copy_names_the_leader);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
