@@ -112,20 +112,41 @@ static int write_or_cancel(struct block_store *store,
     return rc;
 }
 
+static int reserve(struct block_store *store,
+                   const struct record *record,
+                   const struct block_payload *payload,
+                   enum put_kind kind,
+                   struct reservation *ret_reservation)
+{
+    bool may_have_run = record->type == RECORD_BLOCK && kind != PUT_WITHOUT_RUN;
+
+    for (;;) {
+        int rc = segment_set_reserve(
+            &store->set, may_have_run ? &record->key.object : NULL,
+            payload->stream, record_size(record->length), kind == PUT_DIRECT,
+            ret_reservation);
+
+        if (rc != -ERESTART) {
+            return rc;
+        }
+        (void)segment_set_close_runs(&store->set, true);
+        rc = block_store_sync(store);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+}
+
 static int append(struct block_store *store,
                   const struct record *record,
                   const struct block_payload *payload,
                   enum put_kind kind,
                   struct reservation *ret_reservation)
 {
-    bool may_have_run = record->type == RECORD_BLOCK && kind != PUT_WITHOUT_RUN;
     int rc = -EAGAIN;
 
     for (int i = 0; i < APPEND_ATTEMPTS && rc == -EAGAIN; i++) {
-        rc = segment_set_reserve(&store->set,
-                                 may_have_run ? &record->key.object : NULL,
-                                 payload->stream, record_size(record->length),
-                                 kind == PUT_DIRECT, ret_reservation);
+        rc = reserve(store, record, payload, kind, ret_reservation);
         if (rc == 0) {
             rc = write_or_cancel(store, ret_reservation, record, payload);
         }

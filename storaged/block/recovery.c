@@ -18,10 +18,6 @@
 #include "storaged/block/index_tx.h"
 #include "storaged/state/bad_sector.h"
 
-/* Only the last segments of a disk's snapshot can have had open runs or
- * unsynced writes. Runs are closed a little after they have expired. */
-#define RECENT_SEGMENTS (2 * (size_t)LAG_SEGMENTS_MAX)
-
 /* More failed reads in one segment are a fault of the whole disk. */
 #define EXAMINED_READS_MAX 64u
 

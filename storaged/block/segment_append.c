@@ -20,6 +20,8 @@
  *
  * - No segment can be created or opened. Nothing has been reserved, and the put
  *   fails.
+ * - Nobody syncs, or the disk is too slow, while RECENT_SEGMENTS fill up. No
+ *   further one is created until the caller has synced them.
  * - The write fails. cancel() truncates the file if the reservation is its
  *   last, and erases the place otherwise. If that fails too, the remains are
  *   only logged. After a bad sector, the caller seals the segment and tries
@@ -326,6 +328,8 @@ bool segment_set_complete(struct segment_set *set,
     assert(!reservation->segment->removed && reservation->segment->n_users > 0);
     TAILQ_REMOVE(&set->reservations, reservation, link);
     segment_set_mark_dirty_locked(set, reservation->segment);
+    set->first_unsynced =
+        MIN(set->first_unsynced, reservation->segment->number);
     reservation->segment->n_users--;
     if (needs_writeback && set->n_writebacks < WRITEBACKS_MAX) {
         set->writebacks[set->n_writebacks++] = reservation->writeback;

@@ -6,6 +6,7 @@
 #include <linux/magic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -49,6 +50,8 @@ void segment_set_init(struct segment_set *set,
     set->disk = disk;
     set->size_max = size_max;
     set->n_open_max = open_files_max();
+    set->first_unsynced = UINT64_MAX;
+    set->first_syncing = UINT64_MAX;
     set->fs_type = fstatfs(dir_fd, &fs) == 0 ? (uint32_t)fs.f_type : 0;
 }
 
@@ -342,6 +345,16 @@ static int roll_locked(struct segment_set *set)
     return 0;
 }
 
+/* Whether a new segment would leave unsynced records behind the recent ones. */
+static bool is_sync_behind_locked(const struct segment_set *set)
+{
+    uint64_t first = MIN(set->first_unsynced, set->first_syncing);
+
+    assert(first == UINT64_MAX || first <= set->last_number);
+    return first != UINT64_MAX &&
+           set->last_number + 1 - first >= RECENT_SEGMENTS;
+}
+
 int segment_set_prepare_locked(struct segment_set *set, uint32_t size)
 {
     struct segment *active = set->active;
@@ -361,7 +374,7 @@ int segment_set_prepare_locked(struct segment_set *set, uint32_t size)
     } else if (set->is_rolling || set->is_trimming) {
         (void)pthread_cond_wait(&set->rolled, &set->lock);
     } else {
-        rc = roll_locked(set);
+        rc = is_sync_behind_locked(set) ? -ERESTART : roll_locked(set);
     }
     return rc < 0 ? rc : -EAGAIN;
 }
@@ -495,6 +508,8 @@ static int collect_dirty(struct segment_set *set,
     }
     if (rc == 0) {
         set->dirty_since_ms = 0;
+        set->first_syncing = MIN(set->first_syncing, set->first_unsynced);
+        set->first_unsynced = UINT64_MAX;
     }
     for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
         set->runs.entries[i].is_flushed = true;
@@ -552,7 +567,12 @@ int segment_set_sync(struct segment_set *set)
     }
     free(targets);
     sync_rc = sync_directory(set);
-    return rc < 0 ? rc : sync_rc;
+    if (rc < 0 || sync_rc < 0) {
+        return rc < 0 ? rc : sync_rc;
+    }
+    LOCK_GUARD(&set->lock);
+    set->first_syncing = UINT64_MAX;
+    return 0;
 }
 
 int64_t segment_set_dirty_ms(struct segment_set *set)

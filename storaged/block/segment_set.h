@@ -30,6 +30,11 @@
  * scan them all. */
 #define LAG_SEGMENTS_MAX 4u
 
+/* Only so many last segments can have open runs or unsynced records, so
+ * recovery verifies no others without an index. Runs are closed a little after
+ * they have expired. */
+#define RECENT_SEGMENTS (2 * (size_t)LAG_SEGMENTS_MAX)
+
 /* Further ranges are left to the next sync. */
 #define WRITEBACKS_MAX 128u
 
@@ -81,6 +86,10 @@ struct segment_set {
     uint64_t allocated;     /* sum of the segments' `allocated` */
     int64_t dirty_since_ms; /* clock_mono_ms() of the oldest change that no
                                sync has covered; 0: none */
+    /* the first segment with a record that no sync has begun to cover, and
+     * that with one whose sync has not ended; UINT64_MAX: none */
+    uint64_t first_unsynced;
+    uint64_t first_syncing;
     /* a segment was created, unlinked or discovered, and the directory may not
      * be synced */
     bool dir_dirty;
@@ -119,7 +128,8 @@ void segment_set_release(struct segment_set *set, struct segment *segment);
 /* Reserve `size` bytes, a multiple of RECORD_ALIGN, in the run of `object`, or
  * at the end of the log. `object` is NULL for a record that is not a block.
  * With `is_direct`, the reservation is widened to whole pages.
- * Errors: -ENOSPC, -ENOMEM; -EIO and others of open(2).
+ * Errors: -ERESTART the set must be synced first, to keep to RECENT_SEGMENTS;
+ *         -ENOSPC, -ENOMEM; -EIO and others of open(2).
  *
  * `stream` is as in PutBlockRequest. */
 MUST_CHECK int segment_set_reserve(struct segment_set *set,
