@@ -118,7 +118,8 @@ static int64_t step(void *context)
     bool has_runs;
 
     segment_set_start_writeback(&store->set);
-    if (segment_set_dirty_ms(&store->set) >= SYNC_MS &&
+    if ((block_store_is_sync_due(store) ||
+         segment_set_dirty_ms(&store->set) >= SYNC_MS) &&
         !block_store_has_failed(store) && block_store_sync(store) == 0) {
         (void)index_tx_flush(store);
     }

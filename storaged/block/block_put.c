@@ -129,7 +129,6 @@ static int reserve(struct block_store *store,
         if (rc != -ERESTART) {
             return rc;
         }
-        (void)segment_set_close_runs(&store->set, true);
         rc = block_store_sync(store);
         if (rc != 0) {
             return rc;

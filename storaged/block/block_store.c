@@ -397,6 +397,11 @@ int block_store_sync(struct block_store *store)
     return group_sync_wait(&store->sync);
 }
 
+bool block_store_is_sync_due(const struct block_store *store)
+{
+    return store->set.is_sync_due;
+}
+
 const struct metric_calls *block_store_syncs(const struct block_store *store)
 {
     return &store->syncs;

@@ -123,6 +123,9 @@ MUST_CHECK int block_store_get(struct block_store *store,
  *         successful sync may be lost. */
 MUST_CHECK int block_store_sync(struct block_store *store);
 
+/* Whether so much is unsynced that a put may soon have to wait for a sync. */
+bool block_store_is_sync_due(const struct block_store *store);
+
 /* Delete all blocks of these objects, durably, in a turn of DISK_DELETE. Their
  * space returns in the background. Works on a full disk. An object without
  * blocks is not an error. `*ret_n_blocks` counts the removed blocks and is also

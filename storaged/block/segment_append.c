@@ -20,8 +20,8 @@
  *
  * - No segment can be created or opened. Nothing has been reserved, and the put
  *   fails.
- * - Nobody syncs, or the disk is too slow, while RECENT_SEGMENTS fill up. No
- *   further one is created until the caller has synced them.
+ * - A write or a sync stalls while RECENT_SEGMENTS fill up. No further one is
+ *   created until the write has ended, and the caller has synced them.
  * - The write fails. cancel() truncates the file if the reservation is its
  *   last, and erases the place otherwise. If that fails too, the remains are
  *   only logged. After a bad sector, the caller seals the segment and tries
@@ -54,6 +54,12 @@
 
 /* Room in a run for starting a new page after a sync or writeback. */
 #define PADDING_SIZE (5 * DIRECT_ALIGN)
+
+static bool is_old_locked(const struct segment_set *set,
+                          const struct segment *segment)
+{
+    return set->last_number - segment->number >= LAG_SEGMENTS_MAX;
+}
 
 /* ------------------------------------------------------------------- runs */
 
@@ -133,7 +139,7 @@ bool segment_set_close_runs(struct segment_set *set, bool only_expired)
 
         if (segment == NULL ||
             (only_expired && !object_run_has_expired(run, now_ms) &&
-             set->last_number - segment->number < LAG_SEGMENTS_MAX)) {
+             !is_old_locked(set, segment))) {
             has_more |= segment != NULL;
             continue;
         }
@@ -186,7 +192,7 @@ static int place_locked(struct segment_set *set,
         /* Writing a page again would cost the running sync one more seek. */
         uint32_t next = run->is_flushed ? direct_align(run->next) : run->next;
 
-        if (run->end - next < size) {
+        if (run->end - next < size || is_old_locked(set, run->segment)) {
             close_run_locked(set, run);
         } else {
             run->next = next;
@@ -330,6 +336,9 @@ bool segment_set_complete(struct segment_set *set,
     segment_set_mark_dirty_locked(set, reservation->segment);
     set->first_unsynced =
         MIN(set->first_unsynced, reservation->segment->number);
+    if (is_old_locked(set, reservation->segment)) {
+        (void)pthread_cond_broadcast(&set->rolled);
+    }
     reservation->segment->n_users--;
     if (needs_writeback && set->n_writebacks < WRITEBACKS_MAX) {
         set->writebacks[set->n_writebacks++] = reservation->writeback;

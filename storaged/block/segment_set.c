@@ -345,14 +345,25 @@ static int roll_locked(struct segment_set *set)
     return 0;
 }
 
-/* Whether a new segment would leave unsynced records behind the recent ones. */
-static bool is_sync_behind_locked(const struct segment_set *set)
+/* The number of segments that follow the first with an unsynced record. */
+static uint64_t sync_lag_locked(const struct segment_set *set)
 {
     uint64_t first = MIN(set->first_unsynced, set->first_syncing);
 
     assert(first == UINT64_MAX || first <= set->last_number);
-    return first != UINT64_MAX &&
-           set->last_number + 1 - first >= RECENT_SEGMENTS;
+    return first != UINT64_MAX ? set->last_number - first : 0;
+}
+
+/* Whether a new segment would leave a reservation behind the recent ones. */
+static bool has_stalled_write_locked(const struct segment_set *set)
+{
+    for (const struct reservation *r = TAILQ_FIRST(&set->reservations);
+         r != NULL; r = TAILQ_NEXT(r, link)) {
+        if (set->last_number + 1 - r->segment->number >= RECENT_SEGMENTS) {
+            return true;
+        }
+    }
+    return false;
 }
 
 int segment_set_prepare_locked(struct segment_set *set, uint32_t size)
@@ -371,10 +382,14 @@ int segment_set_prepare_locked(struct segment_set *set, uint32_t size)
         } else if (set->active != active) {
             rc = 0;
         }
-    } else if (set->is_rolling || set->is_trimming) {
+    } else if (set->is_rolling || set->is_trimming ||
+               has_stalled_write_locked(set)) {
         (void)pthread_cond_wait(&set->rolled, &set->lock);
+    } else if (sync_lag_locked(set) + 1 >= RECENT_SEGMENTS) {
+        rc = -ERESTART;
     } else {
-        rc = is_sync_behind_locked(set) ? -ERESTART : roll_locked(set);
+        rc = roll_locked(set);
+        set->is_sync_due = sync_lag_locked(set) >= LAG_SEGMENTS_MAX;
     }
     return rc < 0 ? rc : -EAGAIN;
 }
@@ -572,6 +587,7 @@ int segment_set_sync(struct segment_set *set)
     }
     LOCK_GUARD(&set->lock);
     set->first_syncing = UINT64_MAX;
+    set->is_sync_due = sync_lag_locked(set) >= LAG_SEGMENTS_MAX;
     return 0;
 }
 

@@ -30,9 +30,8 @@
  * scan them all. */
 #define LAG_SEGMENTS_MAX 4u
 
-/* Only so many last segments can have open runs or unsynced records, so
- * recovery verifies no others without an index. Runs are closed a little after
- * they have expired. */
+/* Only so many last segments can have records in progress or unsynced ones, so
+ * recovery verifies no others without an index. */
 #define RECENT_SEGMENTS (2 * (size_t)LAG_SEGMENTS_MAX)
 
 /* Further ranges are left to the next sync. */
@@ -67,7 +66,7 @@ struct segment_set {
     struct segment *active; /* borrowed; NULL: the next put creates one */
     bool is_rolling;        /* a thread is creating the next active segment */
     bool is_trimming; /* a thread punches beyond the active segment's tail */
-    pthread_cond_t rolled; /* either has finished */
+    pthread_cond_t rolled; /* either has finished, or an old reservation */
     struct object_runs runs;
     struct writeback_range writebacks[WRITEBACKS_MAX];
     size_t n_writebacks;
@@ -90,6 +89,7 @@ struct segment_set {
      * that with one whose sync has not ended; UINT64_MAX: none */
     uint64_t first_unsynced;
     uint64_t first_syncing;
+    _Atomic bool is_sync_due; /* either is LAG_SEGMENTS_MAX behind; no guard */
     /* a segment was created, unlinked or discovered, and the directory may not
      * be synced */
     bool dir_dirty;
@@ -127,7 +127,8 @@ void segment_set_release(struct segment_set *set, struct segment *segment);
 
 /* Reserve `size` bytes, a multiple of RECORD_ALIGN, in the run of `object`, or
  * at the end of the log. `object` is NULL for a record that is not a block.
- * With `is_direct`, the reservation is widened to whole pages.
+ * With `is_direct`, the reservation is widened to whole pages. It may wait for
+ * an old reservation, so the caller must hold none, nor the index lock.
  * Errors: -ERESTART the set must be synced first, to keep to RECENT_SEGMENTS;
  *         -ENOSPC, -ENOMEM; -EIO and others of open(2).
  *

@@ -197,6 +197,7 @@ unit_tests = {
   'storaged/block/test_block_sectors.c': ['lib/block_fixture.c', 'lib/file_damage.c'],
   'storaged/block/test_block_space.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_store.c': ['lib/block_fixture.c'],
+  'storaged/block/test_block_unsynced.c': ['lib/block_fixture.c'],
   'storaged/block/service/test_block_service.c': ['lib/block_fixture.c'],
   'storaged/block/service/test_read_ahead.c': ['lib/block_fixture.c'],
   'storaged/block/service/test_rebuild_meter.c': [],

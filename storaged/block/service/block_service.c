@@ -444,7 +444,8 @@ void block_service_on_damage(struct block_service *service,
 /* A thread switch adds a fifth to the time of a put, and a buffered write
  * rarely blocks, so the poller serves puts itself. If one does block, the disk
  * is saturated, and puts go to the thread pool for a while. They also do
- * while a direct put may hold the kernel's lock of the file. */
+ * while a direct put may hold the kernel's lock of the file, or a sync is due.
+ */
 static void on_put(struct rpc_request *request, void *context)
 {
     const Gabion__PutBlockRequest *message =
@@ -462,7 +463,7 @@ static void on_put(struct rpc_request *request, void *context)
         }
         return;
     }
-    if (service->n_direct > 0 ||
+    if (service->n_direct > 0 || block_store_is_sync_due(service->store) ||
         start_ms < __atomic_load_n(&service->slow_until_ms, __ATOMIC_RELAXED)) {
         (void)request_job_submit(service->transfers, request, serve_put,
                                  service);

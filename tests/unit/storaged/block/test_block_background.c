@@ -304,63 +304,6 @@ START_TEST(a_rebuilt_index_does_not_count_a_torn_block_as_intact)
 }
 END_TEST
 
-/* Put blocks until `n` segments exist, or a put fails. */
-static int fill_segments(size_t n)
-{
-    static uint32_t stripe;
-    int rc = 0;
-
-    while (rc == 0 && store->set.n_segments < n) {
-        const struct block_key key = fixture_key(1, stripe++, 0);
-
-        rc = fixture_put(store, &key, 0, LENGTH);
-    }
-    return rc;
-}
-
-static void *sync_store(void *unused)
-{
-    (void)unused;
-    return (void *)(intptr_t)block_store_sync(store);
-}
-
-/* The first run has a sync that succeeds, and the second one that fails. */
-START_TEST(only_the_segments_that_a_rebuild_verifies_are_unsynced)
-{
-    int n_syncs;
-
-    store = fixture_open();
-    ck_assert_int_eq(fill_segments(RECENT_SEGMENTS), 0);
-    n_syncs = fault.n_syncs;
-    fault.fail_sync_in = _i;
-    ck_assert_int_eq(fill_segments(RECENT_SEGMENTS + 1), _i == 0 ? 0 : -EIO);
-    ck_assert_int_gt(fault.n_syncs, n_syncs);
-    ck_assert_uint_eq(store->set.n_segments, RECENT_SEGMENTS + 1 - _i);
-    block_store_close(store);
-}
-END_TEST
-
-START_TEST(a_sync_that_has_not_ended_allows_no_further_segment)
-{
-    struct reservation reservation;
-    pthread_t syncer;
-
-    store = fixture_open();
-    ck_assert_int_eq(fill_segments(RECENT_SEGMENTS), 0);
-    fault_disk_hold_syncs(&fault);
-    ck_assert_int_eq(pthread_create(&syncer, NULL, sync_store, NULL), 0);
-    fault_disk_await_held(&fault);
-    ck_assert_int_eq(segment_set_reserve(&store->set, NULL, 0,
-                                         store->set.size_max, false,
-                                         &reservation),
-                     -ERESTART);
-    fault_disk_release(&fault);
-    ck_assert_int_eq(pthread_join(syncer, NULL), 0);
-    ck_assert_int_eq(fill_segments(RECENT_SEGMENTS + 1), 0);
-    block_store_close(store);
-}
-END_TEST
-
 /* disk.read, which fails for a byte in the first block of each segment. */
 static ssize_t read_unclean(struct disk *disk,
                             int fd,
@@ -553,9 +496,6 @@ int main(void)
     tcase_add_test(tcase, erasing_continues_after_a_kill);
     tcase_add_test(tcase,
                    a_rebuilt_index_does_not_count_a_torn_block_as_intact);
-    tcase_add_loop_test(
-        tcase, only_the_segments_that_a_rebuild_verifies_are_unsynced, 0, 2);
-    tcase_add_test(tcase, a_sync_that_has_not_ended_allows_no_further_segment);
     tcase_add_test(tcase, a_rebuilt_index_keeps_the_original_of_a_torn_copy);
     tcase_add_test(tcase, an_index_is_rebuilt_on_a_damaged_filesystem);
     tcase_add_loop_test(tcase, a_rebuilt_index_has_exactly_the_live_blocks, 0,
