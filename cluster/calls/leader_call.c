@@ -49,6 +49,9 @@
 #define REST_MS       50
 #define ROUND_REST_MS 20
 
+/* More hints in a row may be a circle of former leaders. */
+#define PROMPT_HINTS 2u
+
 /* The nodes may be far from each other, which a caller cannot measure. A single
  * call therefore gives an attempt twice the time after a timeout. */
 #define DOUBLINGS_MAX 2u
@@ -66,6 +69,7 @@ struct search {
     struct shard_result *result; /* borrowed; its node is the next to call */
     struct leader_search order;
     unsigned n_failed;    /* attempts */
+    unsigned n_hints;     /* that it has followed in a row */
     unsigned n_doublings; /* of the time limit of an attempt */
     int64_t due_ms;       /* the end of the rest */
     struct rpc_call rpc;
@@ -152,7 +156,7 @@ static int64_t rest_ms(const struct run *run,
     if (run->round != NULL) {
         return search->n_failed > 2 ? ROUND_REST_MS : 0;
     }
-    return follows_hint ? 0 : REST_MS;
+    return follows_hint && search->n_hints <= PROMPT_HINTS ? 0 : REST_MS;
 }
 
 /* An attempt has failed with `rc`. Continue with the node `hint` or, if that is
@@ -173,6 +177,7 @@ static void try_next(const struct run *run,
 
         search->result->node = search->order.node;
         search->n_failed++;
+        search->n_hints = follows_hint ? search->n_hints + 1 : 0;
         search->due_ms = clock_mono_ms() + rest_ms(run, search, follows_hint);
         search->state = SEARCH_RESTING;
     }

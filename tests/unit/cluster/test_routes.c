@@ -21,6 +21,7 @@ static struct errmsg msg;
 static uint32_t replier;
 static atomic_int n_calls;
 static atomic_int n_refusals;
+static atomic_bool has_circle;
 
 /* Return the request's inode, with its cluster as size and shard as owner. */
 static void serve(struct rpc_request *rpc, void *context)
@@ -38,7 +39,7 @@ static void serve(struct rpc_request *rpc, void *context)
     reply.attr = &attr;
     if (++n_calls <= n_refusals) {
         reply.error = EREMCHG;
-        reply.leader = MISSING;
+        reply.leader = has_circle ? (unsigned)n_calls % 2 + 1 : MISSING;
     } else if (request->ino == MISSING) {
         reply.error = ENOENT;
         reply.detail = stub_text("no such inode");
@@ -46,26 +47,38 @@ static void serve(struct rpc_request *rpc, void *context)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-static void setup(void)
+/* All nodes of the map are the one server. */
+static void load_map(bool has_two_nodes)
 {
-    const struct rpc_binding method = { &rpc_meta_get_attr, serve, NULL };
     char path[] = "/tmp/gabion-test-routes-XXXXXX";
     int fd = mkstemp(path);
 
+    (void)dprintf(fd,
+                  "[cluster]\nid=0123456789abcdef\npolicy=copies:1\nshards=2\n"
+                  "[node 1]\naddress=127.0.0.1:%d\n",
+                  rpc_server_port(server));
+    if (has_two_nodes) {
+        (void)dprintf(fd, "[node 2]\naddress=localhost:%d\n",
+                      rpc_server_port(server));
+    }
+    (void)close(fd);
+    ck_assert_int_eq(cluster_map_load(path, &map, &msg), 0);
+    (void)unlink(path);
+}
+
+static void setup(void)
+{
+    const struct rpc_binding method = { &rpc_meta_get_attr, serve, NULL };
+
     n_calls = 0;
     n_refusals = 0;
+    has_circle = false;
     ck_assert_int_eq(
         rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, &method,
                        1, 1, &server, &msg),
         0);
     ck_assert_int_eq(rpc_server_start(server), 0);
-    (void)dprintf(fd,
-                  "[cluster]\nid=0123456789abcdef\npolicy=copies:1\nshards=2\n"
-                  "[node 1]\naddress=127.0.0.1:%d\n",
-                  rpc_server_port(server));
-    (void)close(fd);
-    ck_assert_int_eq(cluster_map_load(path, &map, &msg), 0);
-    (void)unlink(path);
+    load_map(false);
     call = (struct leader_call){ .map = map,
                                  .shard = 1,
                                  .timeout_ms = PATIENCE_MS,
@@ -134,6 +147,20 @@ START_TEST(search_ends_at_the_deadline)
 }
 END_TEST
 
+START_TEST(search_rests_in_a_circle_of_hints)
+{
+    cluster_map_unref(map);
+    load_map(true);
+    has_circle = true;
+    n_refusals = INT32_MAX;
+    call.map = map;
+    call.timeout_ms = 500;
+    ck_assert_int_eq(CALL_GET_ATTR(to_leader(&call), NULL, .ino = 7),
+                     -EHOSTUNREACH);
+    ck_assert_int_le(n_calls, 15);
+}
+END_TEST
+
 static bool has_called(void *context)
 {
     (void)context;
@@ -175,6 +202,7 @@ int main(void)
                    addressed_request_reaches_the_leader_despite_false_hints);
     tcase_add_test(tcase, error_of_the_leader_is_final_and_leaves_no_reply);
     tcase_add_test(tcase, search_ends_at_the_deadline);
+    tcase_add_test(tcase, search_rests_in_a_circle_of_hints);
     tcase_add_loop_test(tcase, abort_prevents_only_the_next_attempt, 0, 2);
     tcase_add_test(tcase, node_gets_one_attempt);
     suite_add_tcase(suite, tcase);
