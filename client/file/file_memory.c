@@ -129,6 +129,15 @@ static bool set_loan(struct file_store *store, bool is_lent)
     return true;
 }
 
+/* Each shedding of a loan frees most of the memory, and the buffers of reads
+ * then split the holes in the heap. */
+static void trim_for_loan(const struct file_store *store)
+{
+    if (store->loan_until_ms != 0) {
+        (void)resident_trim(store->config.cache_size);
+    }
+}
+
 bool file_memory_repay(struct file_store *store, bool is_idle)
 {
     bool is_repaid = store->loan_until_ms == 0;
@@ -166,6 +175,7 @@ struct flush_result file_memory_write_behind(struct file_store *store)
     if (store->promised > 0) {
         result = commit_closed(store);
     }
+    trim_for_loan(store);
     if (store->loan_until_ms == 0 && write_memory_begin_room(store->memory)) {
         uint64_t n_overflows = write_memory_overflows(store->memory);
         /* A close can promise a small file only while all of it is in memory.
@@ -204,6 +214,7 @@ int file_memory_wait(struct file_store *store, uint64_t changes)
     if (write_memory_wait(store->memory, changes)) {
         return 0;
     }
+    trim_for_loan(store);
     is_slow = shed(store, 0);
     if (write_memory_changes(store->memory) == changes) {
         rc = commit_oldest(store, &n);
