@@ -7,7 +7,8 @@
  * queues the reply as a waiter, and starts the inode's one thread.
  * run_refreshes() drops the pages and raises the size in refresh_locked(), and
  * then calls the waiters. The kernel discards the reply, but no longer needs
- * it. If the file has shrunk, the next READ ends early, which lowers the size.
+ * it. If the file has shrunk, the next read lowers the size
+ * (fusefs/ops/shrink.h).
  *
  * For a mapping, scan() takes the place of the GETATTR. visit_locked() queues
  * an inode without a lease for revalidate_locked(), which starts the same

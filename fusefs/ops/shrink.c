@@ -96,7 +96,7 @@ void shrink_run(void)
 
 /* -------------------------------------------------------------- the client */
 
-/* A predecessor has closed its socket, and is about to end. */
+/* An earlier child, if any, has closed its socket and is about to end. */
 static bool start_child_locked(void)
 {
     char name[] = SHRINK_NAME;
