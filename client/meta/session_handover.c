@@ -46,8 +46,11 @@ Gabion__SavedSession *session_describe_locked(const struct session *session,
     own->serial = session->serial;
     own->n_lost = session->n_lost;
     own->n_data_losses = session->n_data_losses;
-    own->protect_error =
-        clock_mono_ms() < session->protect_until_ms ? -session->protect_rc : 0;
+    if (clock_mono_ms() < session->protect_until_ms) {
+        own->protect_error = -session->protect_rc;
+        own->protect_until_ms =
+            clock_boot_ms() + (session->protect_until_ms - clock_mono_ms());
+    }
     own->has_trash = session->has_trash;
     own->knows_quotas = session->knows_quotas;
     own->has_quotas = session->has_quotas;
@@ -164,7 +167,10 @@ int session_load(struct session *session, const Gabion__SavedSession *saved)
     session->n_lost = saved->n_lost;
     session->n_data_losses = saved->n_data_losses;
     session->protect_rc = -saved->protect_error;
-    session->protect_until_ms = clock_mono_ms() + SESSION_PROTECT_MS;
+    session->protect_until_ms =
+        clock_mono_ms() + (saved->protect_until_ms != 0
+                               ? saved->protect_until_ms - clock_boot_ms()
+                               : SESSION_PROTECT_MS);
     session->has_trash = saved->has_trash;
     if (!session->knows_quotas) {
         session->has_quotas = saved->has_quotas;

@@ -17,6 +17,8 @@
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_impl.h"
 #include "client/inode/inode_name.h"
+#include "client/meta/session_handover.h"
+#include "client/meta/session_promise.h"
 
 static struct process {
     struct client *client;
@@ -156,6 +158,31 @@ START_TEST(a_closed_file_still_counts_as_written)
     hand_over(_i, NULL);
     hand_over(true, NULL);
     ck_assert(inode_info_of(a.client->inodes, ino).was_written);
+}
+END_TEST
+
+START_TEST(a_successor_does_not_prolong_the_protection_of_originals)
+{
+    struct session *session = a.client->session;
+    struct arena arena = { 0 };
+    Gabion__SavedMount *mount = SAVED_NEW(&arena, saved_mount);
+    Gabion__SavedSession *saved;
+
+    OK(fs_sync(a.client));
+    session_promise_broken(session, UINT64_MAX, -EIO, false);
+    saved = save(NULL, &arena)->session;
+    (void)!session_save(session, &arena, mount); /* which freezes it */
+    saved->n_shard = 0;
+    OK(session_load(session, saved));
+    FAILS(session_check_destroy(session), EIO);
+    saved->protect_until_ms = clock_boot_ms() - 1000;
+    OK(session_load(session, saved));
+    OK(session_check_destroy(session));
+    saved->protect_until_ms = 0; /* as from 0.5.0 */
+    OK(session_load(session, saved));
+    FAILS(session_check_destroy(session), EIO);
+    session_thaw(session);
+    arena_close(&arena);
 }
 END_TEST
 
@@ -404,6 +431,7 @@ int main(void)
 {
     const TTest *const tests[] = {
         a_closed_file_still_counts_as_written,
+        a_successor_does_not_prolong_the_protection_of_originals,
         a_restored_directory_keeps_its_generation,
         an_inherited_rename_moves_the_directory,
         a_search_for_a_name_still_finds_the_snapshots,
