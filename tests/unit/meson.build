@@ -426,6 +426,7 @@ wrapped = {
   'fs': ['fs_charge_create'],
   'fs_attr': ['lease_defer'],
   'fs_handover': ['meta_client_submit'],
+  'fs_lock': ['meta_read_lock_count', 'sessions_use_quota'],
   'page_vfs': ['fd_sync_parent', 'posix_fadvise64'],
   'raft_log_redo': ['pread64'],
   'recall_channel': ['rpc_reply', 'rpc_request_message', 'rpc_request_method'],

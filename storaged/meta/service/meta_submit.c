@@ -480,7 +480,7 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
         return;
     }
     if (rc < 0) {
-        meta_reply_error(rpc, -rc, NULL);
+        meta_reply_result(rpc, submit->config.shard, rc, NULL);
         return;
     }
     begin(submit, rpc, request, session);

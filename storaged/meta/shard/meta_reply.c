@@ -119,6 +119,8 @@ void meta_reply_result(struct rpc_request *request,
 {
     if (shard_has_stepped_down(rc)) {
         meta_reply_not_leader(request, shard_leader_node(shard));
+    } else if (rc == -EIO && detail == NULL) {
+        meta_reply_not_leader(request, 0);
     } else {
         meta_reply_error(request, -rc, detail);
     }

@@ -29,7 +29,9 @@ void meta_reply_error(struct rpc_request *request,
 void meta_reply_not_leader(struct rpc_request *request, uint32_t leader);
 
 /* Reply with `rc`, which is 0 or a negative errno, or redirect the caller if
- * shard_has_stepped_down(). `detail` is as for meta_reply_error(). */
+ * shard_has_stepped_down(). So does -EIO without a `detail`, because another
+ * replica soon takes over from one whose disk has failed. `detail` is as for
+ * meta_reply_error(). */
 void meta_reply_result(struct rpc_request *request,
                        struct shard *shard,
                        int rc,

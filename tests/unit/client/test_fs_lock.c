@@ -1,12 +1,42 @@
 /* client/api/fs.h: file locks between two clients. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdatomic.h>
 
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/session/sessions.h"
 #include "tests/lib/fs_calls.h"
 #include "tests/lib/fs_fixture.h"
 #include "tests/run_suite.h"
 
 #include "client/fs/client.h"
+
+static _Atomic bool fails_next_count;
+
+__typeof__(meta_read_lock_count) __real_meta_read_lock_count,
+    __wrap_meta_read_lock_count;
+
+int __wrap_meta_read_lock_count(struct meta_reader *reader,
+                                uint64_t session,
+                                uint64_t *ret_n)
+{
+    return atomic_exchange(&fails_next_count, false)
+               ? -EIO
+               : __real_meta_read_lock_count(reader, session, ret_n);
+}
+
+__typeof__(sessions_use_quota) __real_sessions_use_quota,
+    __wrap_sessions_use_quota;
+
+/* A new leader must count a session's locks in its database. */
+int __wrap_sessions_use_quota(struct sessions *sessions,
+                              uint64_t id,
+                              uint64_t n)
+{
+    return fails_next_count && n > 0
+               ? -EAGAIN
+               : __real_sessions_use_quota(sessions, id, n);
+}
 
 static void bind_thread(void *context)
 {
@@ -146,6 +176,21 @@ START_TEST(a_client_knows_whether_it_holds_a_lock)
 }
 END_TEST
 
+START_TEST(a_lock_is_retried_if_the_leaders_disk_fails)
+{
+    const struct fs_lock lock = { .type = F_WRLCK, .owner = 1 };
+    struct fs_file *file;
+
+    (void)begin(_i);
+    (void)make_file("f", "");
+    file = open_file(&b, find(&b, "f"), O_RDWR);
+    fails_next_count = true;
+    OK(try_lock(b, file, lock));
+    ck_assert(!fails_next_count);
+    OK(fs_close(file, NULL, NULL));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -153,6 +198,7 @@ int main(void)
         the_next_lock_holder_sees_what_was_written,
         flock_lasts_until_close_and_allows_appends,
         a_client_knows_whether_it_holds_a_lock,
+        a_lock_is_retried_if_the_leaders_disk_fails,
         NULL,
     };
     Suite *suite = suite_create("fs_lock");
