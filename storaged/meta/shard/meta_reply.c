@@ -11,8 +11,8 @@
 #include "common/log.h"
 #include "storaged/meta/shard/shard.h"
 
-/* Refusals of malformed requests are logged once in this time. */
-#define REFUSED_PERIOD_MS 60000
+/* Refusals and failures are each logged once in this time. */
+#define LOG_PERIOD_MS 60000
 
 /* Where a field lies in the message. */
 static unsigned field_offset(const ProtobufCMessageDescriptor *type,
@@ -30,7 +30,7 @@ static void log_refusal(const struct rpc_request *request, const char *detail)
     static struct log_limit limit;
     uint64_t n_dropped;
 
-    if (log_limit_allow(&limit, REFUSED_PERIOD_MS, &n_dropped)) {
+    if (log_limit_allow(&limit, LOG_PERIOD_MS, &n_dropped)) {
         log_warn("request refused reply=%s detail=\"%s\" more=%" PRIu64,
                  rpc_request_method(request)->reply_type->short_name, detail,
                  n_dropped);
@@ -117,9 +117,16 @@ void meta_reply_result(struct rpc_request *request,
                        int rc,
                        const char *detail)
 {
+    static struct log_limit limit;
+    uint64_t dropped;
+
     if (shard_has_stepped_down(rc)) {
         meta_reply_not_leader(request, shard_leader_node(shard));
     } else if (rc == -EIO && detail == NULL) {
+        if (log_limit_allow(&limit, LOG_PERIOD_MS, &dropped)) {
+            log_error("metadata request failed method=%s error=\"%s\"",
+                      rpc_request_method(request)->path, err_text(rc));
+        }
         meta_reply_not_leader(request, 0);
     } else {
         meta_reply_error(request, -rc, detail);
