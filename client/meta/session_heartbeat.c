@@ -420,6 +420,10 @@ int64_t session_heartbeat_step(void *context)
     session_follow_slots(session);
     (void)pthread_mutex_lock(&session->lock);
     delay_ms = find_work_locked(session, &work);
+    if (session->protect_rc != 0 && !session->is_frozen &&
+        clock_mono_ms() < session->protect_until_ms) {
+        session_record_locked(session); /* see protection_left_ms() */
+    }
     (void)pthread_mutex_unlock(&session->lock);
     if (work.n_beats > 0) {
         beat(session, &work);

@@ -161,7 +161,7 @@ START_TEST(a_closed_file_still_counts_as_written)
 }
 END_TEST
 
-START_TEST(a_successor_does_not_prolong_the_protection_of_originals)
+START_TEST(a_successor_keeps_the_rest_of_the_protection_of_originals)
 {
     struct session *session = a.client->session;
     struct arena arena = { 0 };
@@ -175,10 +175,13 @@ START_TEST(a_successor_does_not_prolong_the_protection_of_originals)
     saved->n_shard = 0;
     OK(session_load(session, saved));
     FAILS(session_check_destroy(session), EIO);
-    saved->protect_until_ms = clock_boot_ms() - 1000;
+    saved->protect_saved_ms -= 2 * (int64_t)SESSION_PROTECT_MS; /* a pause */
+    OK(session_load(session, saved));
+    FAILS(session_check_destroy(session), EIO);
+    saved->protect_left_ms = 1000;
     OK(session_load(session, saved));
     OK(session_check_destroy(session));
-    saved->protect_until_ms = 0; /* as from 0.5.0 */
+    saved->protect_left_ms = 0; /* as from 0.5.0 */
     OK(session_load(session, saved));
     FAILS(session_check_destroy(session), EIO);
     session_thaw(session);
@@ -431,7 +434,7 @@ int main(void)
 {
     const TTest *const tests[] = {
         a_closed_file_still_counts_as_written,
-        a_successor_does_not_prolong_the_protection_of_originals,
+        a_successor_keeps_the_rest_of_the_protection_of_originals,
         a_restored_directory_keeps_its_generation,
         an_inherited_rename_moves_the_directory,
         a_search_for_a_name_still_finds_the_snapshots,
