@@ -127,9 +127,10 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
         inode->name.inherited_ms = now_ms;
     }
     if (saved->name_used_ms != 0) {
-        inode->name.used_until_ms = now_ms + saved->name_used_ms;
-        inode->named_until_ms = inode->name.used_until_ms;
+        inode->named_until_ms = now_ms + saved->name_used_ms;
     }
+    /* A rename that is between its two lookups holds even an uncached name. */
+    inode->name.used_until_ms = now_ms + MAX(saved->name_used_ms, 0);
     if (saved->attr_ms > 0) {
         inode->attr_exported_ms = now_ms - KERNEL_LATE_MS;
         inode->attr_expires_ms = now_ms + clock_skipped_ms() + saved->attr_ms;

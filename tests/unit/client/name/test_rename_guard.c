@@ -189,6 +189,24 @@ START_TEST(a_successor_knows_the_names_of_the_kernel)
 }
 END_TEST
 
+/* The kernel has not cached the first name, but still holds it. */
+START_TEST(a_rename_may_span_a_handover)
+{
+    struct arena arena = { 0 };
+    Gabion__SavedMount *saved = SAVED_NEW(&arena, saved_mount);
+
+    begin(S_IFREG, SYSTEM_CALL_RENAME);
+    inode_lookup_add(inode);
+    inode_table_save(table, &arena, saved);
+    tear_down();
+
+    set_up();
+    ck_assert_int_eq(inode_load(table, saved->inode[0]), 0);
+    GETS(2, "new", ALIAS);
+    arena_close(&arena);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("rename_guard");
@@ -203,6 +221,7 @@ int main(void)
     tcase_add_loop_test(tcase, renames_and_creates_move_no_directory, 0, 2);
     tcase_add_loop_test(tcase, a_successor_knows_the_names_of_the_kernel, 0, 4);
     tcase_add_test(tcase, a_rename_of_a_replaced_name_confirms_no_move);
+    tcase_add_test(tcase, a_rename_may_span_a_handover);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
