@@ -160,6 +160,33 @@ static void take_polls(struct feed_service *service)
     service->has_polls = service->n_polls > 0;
 }
 
+/* A program may act on a record, a gap or a first position through any mount,
+ * so these wait until no mount caches the old state (L2). A listener takes a
+ * long poll without a reply for a sign that the shard has no news, and would
+ * let other shards' records overtake. It therefore first learns that it is
+ * behind, and then asks again without `wait_ms`. */
+static void send_page(const struct shard_jobs *host,
+                      struct poll *poll,
+                      const Gabion__ReadFeedReply *page)
+{
+    const Gabion__ReadFeedRequest *request = message_of(poll->rpc);
+    const Gabion__ReadFeedReply notice = {
+        .base.descriptor = &gabion__read_feed_reply__descriptor,
+        .next = &poll->from,
+        .has_more = true,
+        .map_version = page->map_version,
+    };
+
+    if (request->from != NULL && page->n_record == 0 && !page->has_gap) {
+        rpc_reply(poll->rpc, &page->base, NULL, 0, 0);
+    } else if (request->wait_ms > 0 && poll->from.epoch == page->next->epoch &&
+               host->is_recalling(host->context)) {
+        rpc_reply(poll->rpc, &notice.base, NULL, 0, 0);
+    } else {
+        host->reply_after_recalls(host->context, poll->rpc, &page->base);
+    }
+}
+
 /* Returns whether the poll has got its reply. */
 static bool serve_poll(const struct feed_service *service,
                        const struct cluster_map *map,
@@ -187,7 +214,7 @@ static bool serve_poll(const struct feed_service *service,
         meta_reply_result(poll->rpc, service->job.shard, rc, NULL);
     } else if (is_due) {
         reply->map_version = map->version;
-        rpc_reply(poll->rpc, &reply->base, NULL, 0, 0);
+        send_page(service->job.host, poll, reply);
     } else {
         poll->from = *reply->next;
     }

@@ -247,9 +247,32 @@ static void led(void *context, bool leads, uint64_t term)
 }
 
 /* shard_jobs.has_room */
-static bool has_room(void *admission, uint64_t size)
+static bool has_room(void *context, uint64_t size)
 {
-    return meta_admission_take_bytes(admission, size) == 0;
+    struct meta_service *service = context;
+
+    return meta_admission_take_bytes(service->admission, size) == 0;
+}
+
+/* shard_jobs.is_recalling */
+static bool is_recalling(void *context)
+{
+    struct meta_service *service = context;
+    uint64_t ticket = 0;
+
+    return shared_leases_check(service->shared_leases, SHARED_LEASES_LISTENER,
+                               &ticket) == -EAGAIN;
+}
+
+/* shard_jobs.reply_after_recalls */
+static void reply_after_recalls(void *context,
+                                struct rpc_request *rpc,
+                                const ProtobufCMessage *reply)
+{
+    struct meta_service *service = context;
+
+    lease_service_reply(service->lease_service, SHARED_LEASES_LISTENER, rpc,
+                        reply);
 }
 
 static int jobs_new(struct meta_service *service,
@@ -270,7 +293,9 @@ static int jobs_new(struct meta_service *service,
                                  .time = config->time,
                                  .node = config->node,
                                  .has_room = has_room,
-                                 .context = service->admission };
+                                 .is_recalling = is_recalling,
+                                 .reply_after_recalls = reply_after_recalls,
+                                 .context = service };
     service->reaper = shard_job_new(jobs, &reaper_job);
     service->garbage = shard_job_new(jobs, &garbage_job);
     service->healer = shard_job_new(jobs, &healer_job);

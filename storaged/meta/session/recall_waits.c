@@ -256,17 +256,34 @@ static const struct wait *first_unresolved(struct recall_waits *waits,
     return STAILQ_FIRST(&queue->waits);
 }
 
-bool recall_waits_is_waiting(struct recall_waits *waits,
-                             uint64_t session,
-                             uint64_t ticket)
+/* `queue` may be NULL. */
+static bool is_waiting(struct recall_waits *waits,
+                       struct wait_queue *queue,
+                       uint64_t ticket)
 {
-    struct wait_queue *queue = find_queue(waits, session);
     const struct wait *wait =
         queue != NULL ? first_unresolved(waits, queue) : NULL;
 
     return (wait != NULL && wait->ticket < ticket) ||
            (waits->unknown_ms != 0 &&
             waits->config.mono_ms() < waits->unknown_ms);
+}
+
+bool recall_waits_is_waiting(struct recall_waits *waits,
+                             uint64_t session,
+                             uint64_t ticket)
+{
+    return is_waiting(waits, find_queue(waits, session), ticket);
+}
+
+bool recall_waits_has_any(struct recall_waits *waits, uint64_t ticket)
+{
+    struct wait_queue *queue = LIST_FIRST(&waits->queues);
+
+    while (queue != NULL && !is_waiting(waits, queue, ticket)) {
+        queue = LIST_NEXT(queue, in_all);
+    }
+    return is_waiting(waits, queue, ticket);
 }
 
 static void free_queue(struct recall_waits *waits, struct wait_queue *queue)

@@ -68,3 +68,6 @@ void recall_waits_commit(struct recall_waits *waits);
 bool recall_waits_is_waiting(struct recall_waits *waits,
                              uint64_t session,
                              uint64_t ticket);
+
+/* The same for any session. */
+bool recall_waits_has_any(struct recall_waits *waits, uint64_t ticket);

@@ -76,6 +76,9 @@ static bool is_waiting_locked(struct shared_leases *shared_leases,
     bool is_alone = shared_leases->holders.n_entries == 1 &&
                     find_holder_locked(shared_leases, session) != NULL;
 
+    if (session == SHARED_LEASES_LISTENER) {
+        return recall_waits_has_any(&shared_leases->waits, ticket);
+    }
     return recall_waits_is_waiting(&shared_leases->waits, session, ticket) ||
            (!is_alone && recall_waits_is_waiting(&shared_leases->waits,
                                                  ALL_SESSIONS, ticket));

@@ -114,6 +114,10 @@ bool shared_leases_grant(struct shared_leases *shared_leases,
                          uint64_t ino,
                          uint64_t commit_seq);
 
+/* In place of a session: a listener to the feed, which sees all changes, and
+ * therefore shares the waits of all sessions. */
+#define SHARED_LEASES_LISTENER UINT64_MAX
+
 /* Check whether the reply to the session may be sent. Set `*ticket` to 0 before
  * the first call; in later calls it excludes waits added after the first.
  * Errors: -EAGAIN not yet, but within SHARED_LEASE_TERM_MS

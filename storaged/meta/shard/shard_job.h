@@ -35,6 +35,13 @@ struct shard_jobs {
 
     /* Whether this node's disk has room for `size` more bytes. */
     bool (*has_room)(void *context, uint64_t size);
+    /* Whether a mount may still cache what an applied entry has changed. */
+    bool (*is_recalling)(void *context);
+    /* Reply once that is over for the entries applied so far. Consumes `rpc`.
+     */
+    void (*reply_after_recalls)(void *context,
+                                struct rpc_request *rpc,
+                                const ProtobufCMessage *reply);
     void *context;
 
     int rc;                 /* of the first shard_job_new() that has failed */

@@ -93,6 +93,25 @@ START_TEST(a_change_is_answered_when_the_holder_has_heard_of_it)
 }
 END_TEST
 
+START_TEST(a_listener_waits_for_the_earlier_changes_of_all_sessions)
+{
+    uint64_t ticket = 0;
+
+    ck_assert(grant(THIRD, OTHER_INO) && !waits(SHARED_LEASES_LISTENER));
+    change(WRITER, INO);
+    ck_assert_int_eq(
+        shared_leases_check(shared_leases, SHARED_LEASES_LISTENER, &ticket),
+        -EAGAIN);
+    change(READER, OTHER_INO);
+    heed(READER);
+    ck_assert_int_eq(
+        shared_leases_check(shared_leases, SHARED_LEASES_LISTENER, &ticket), 0);
+    ck_assert(waits(SHARED_LEASES_LISTENER));
+    heed(THIRD);
+    ck_assert(!waits(SHARED_LEASES_LISTENER));
+}
+END_TEST
+
 START_TEST(nothing_is_recalled_by_own_changes_or_those_of_other_inodes)
 {
     change(READER, INO);
@@ -404,6 +423,8 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, a_change_is_answered_when_the_holder_has_heard_of_it);
+    tcase_add_test(tcase,
+                   a_listener_waits_for_the_earlier_changes_of_all_sessions);
     tcase_add_test(tcase,
                    nothing_is_recalled_by_own_changes_or_those_of_other_inodes);
     tcase_add_test(tcase, a_holder_is_waited_for_no_longer_than_its_term);
