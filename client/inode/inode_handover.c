@@ -131,6 +131,7 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
     }
     /* A rename that is between its two lookups holds even an uncached name. */
     inode->name.used_until_ms = now_ms + MAX(saved->name_used_ms, 0);
+    inode->name.loaded_ms = now_ms;
     if (saved->attr_ms > 0) {
         inode->attr_exported_ms = now_ms - KERNEL_LATE_MS;
         inode->attr_expires_ms = now_ms + clock_skipped_ms() + saved->attr_ms;
@@ -199,6 +200,12 @@ void inode_end_creation(struct inode_table *table, uint64_t ino)
     assert(inode != NULL);
     inode_close(inode);
     inode_put(inode);
+}
+
+int64_t inode_loaded_ms(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return inode->name.loaded_ms;
 }
 
 int64_t inode_inherited_move_ms(struct inode *inode)

@@ -25,8 +25,10 @@ void inode_load_attr(struct inode *inode, const Gabion__Attr *attr);
 MUST_CHECK int inode_load_creation(struct inode_table *table, uint64_t ino);
 void inode_end_creation(struct inode_table *table, uint64_t ino);
 
-/* When the inode was loaded, by clock_mono_ms(), if the kernel was then moving
- * it (inode_name_set_moving()). Otherwise 0. */
+/* When inode_load() has loaded it, by clock_mono_ms(), or 0. */
+int64_t inode_loaded_ms(struct inode *inode);
+
+/* The same if the kernel was then moving it (inode_name_set_moving()). */
 int64_t inode_inherited_move_ms(struct inode *inode);
 
 /* The kernel has the inode. If a crash has lost its lookup count, that becomes

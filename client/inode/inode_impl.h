@@ -116,6 +116,7 @@ struct inode_name {
     inode_stamp stamp CACHED;        /* of that lease */
     int64_t used_until_ms RECOVERED; /* clock_mono_ms(); 0: no name is in use */
     int64_t inherited_ms REBUILT;    /* see inode_inherited_move_ms() */
+    int64_t loaded_ms REBUILT;       /* see inode_loaded_ms() */
     int64_t set_ms REBUILT;          /* when it was last indexed */
     bool is_exclusive CACHED;        /* the kind of that lease */
     bool is_moving;                  /* see inode_name_set_moving() */

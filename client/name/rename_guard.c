@@ -371,8 +371,16 @@ struct signs {
         has_lost_source; /* the thread has found it under a name that is gone */
     bool was_cached; /* the kernel may have taken such a name from its cache */
     int64_t cached_until_ms;
-    bool must_move; /* the kernel may have the directory in another parent */
+    bool must_move;    /* the kernel may have the directory in another parent */
+    bool is_inherited; /* the predecessor may have given it another name */
 };
+
+/* The history of the threads does not pass to a successor. */
+static bool follows_handover(const struct rename_guard_lookup *lookup,
+                             int64_t loaded_ms)
+{
+    return loaded_ms != 0 && lookup->began_ms < loaded_ms + STALL_MS;
+}
 
 static struct signs find_signs(const struct rename_guard_lookup *lookup,
                                const struct history *history,
@@ -390,6 +398,9 @@ static struct signs find_signs(const struct rename_guard_lookup *lookup,
         .was_cached = until_ms != 0 && until_ms >= lookup->began_ms - STALL_MS,
         .cached_until_ms = until_ms,
         .must_move = must_move,
+        .is_inherited =
+            !is_known_name &&
+            follows_handover(lookup, inode_loaded_ms(lookup->inode)),
     };
 }
 
@@ -403,14 +414,6 @@ static bool looks_like_rename(const struct history *history,
            ((signs->has_lost_source && history->follows_source) ||
             (signs->was_cached &&
              signs->cached_until_ms >= history->walked_ms));
-}
-
-/* The history of the threads does not pass to a successor. */
-static bool may_repeat_inherited_move(const struct rename_guard_lookup *lookup)
-{
-    int64_t loaded_ms = inode_inherited_move_ms(lookup->inode);
-
-    return loaded_ms != 0 && lookup->began_ms < loaded_ms + STALL_MS;
 }
 
 /* `*ret_call` is set at least for RENAME_GUARD_MOVE. */
@@ -427,7 +430,8 @@ static enum rename_guard_verdict decide(
         return RENAME_GUARD_ALIAS;
     }
     signs = find_signs(lookup, history, hash);
-    if (!signs.has_lost_source && !signs.was_cached && !signs.must_move) {
+    if (!signs.has_lost_source && !signs.was_cached && !signs.must_move &&
+        !signs.is_inherited) {
         return RENAME_GUARD_PASS;
     }
     *ret_call = lookup->probe(lookup->thread);
@@ -441,7 +445,8 @@ static enum rename_guard_verdict decide(
     }
     /* A move may fail only if the kernel will repeat the call. */
     return ret_call->kind == SYSTEM_CALL_CREATE ||
-                   may_repeat_inherited_move(lookup) ||
+                   follows_handover(lookup,
+                                    inode_inherited_move_ms(lookup->inode)) ||
                    (history->failed.ino != 0 &&
                     history->failed.call_hash == ret_call->hash)
                ? RENAME_GUARD_ALIAS

@@ -202,6 +202,13 @@ START_TEST(a_rename_may_span_a_handover)
 
     set_up();
     ck_assert_int_eq(inode_load(table, saved->inode[0]), 0);
+    if (_i == 1) { /* another thread first finds a hard link */
+        caller = 2;
+        call.kind = SYSTEM_CALL_OTHER;
+        GETS(3, "link", PASS);
+        caller = 1;
+        call.kind = SYSTEM_CALL_RENAME;
+    }
     GETS(2, "new", ALIAS);
     arena_close(&arena);
 }
@@ -221,7 +228,7 @@ int main(void)
     tcase_add_loop_test(tcase, renames_and_creates_move_no_directory, 0, 2);
     tcase_add_loop_test(tcase, a_successor_knows_the_names_of_the_kernel, 0, 4);
     tcase_add_test(tcase, a_rename_of_a_replaced_name_confirms_no_move);
-    tcase_add_test(tcase, a_rename_may_span_a_handover);
+    tcase_add_loop_test(tcase, a_rename_may_span_a_handover, 0, 2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
