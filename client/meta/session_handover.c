@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <sys/param.h>
 
 #include "cluster/meta/session_number.h"
 #include "common/clock.h"
@@ -32,7 +31,6 @@ static void save_shard_locked(const struct session *session,
 Gabion__SavedSession *session_describe_locked(const struct session *session,
                                               struct arena *arena)
 {
-    const int64_t protect_left_ms = session->protect_until_ms - clock_mono_ms();
     Gabion__SavedSession *own = SAVED_NEW(arena, saved_session);
 
     for (uint32_t i = 0; i < session->n_shards; i++) {
@@ -48,10 +46,9 @@ Gabion__SavedSession *session_describe_locked(const struct session *session,
     own->serial = session->serial;
     own->n_lost = session->n_lost;
     own->n_data_losses = session->n_data_losses;
-    if (protect_left_ms > 0) {
+    if (session->protect_left_ms > 0) {
         own->protect_error = -session->protect_rc;
-        own->protect_left_ms = (uint32_t)protect_left_ms;
-        own->protect_saved_ms = clock_boot_ms();
+        own->protect_left_ms = session->protect_left_ms;
     }
     own->has_trash = session->has_trash;
     own->knows_quotas = session->knows_quotas;
@@ -140,18 +137,6 @@ static void load_shard_locked(struct session_shard *shard,
     shard->next_beat_ms = clock_mono_ms();
 }
 
-/* What is left is saved every second. After a longer gap the predecessor may
- * have been paused, and programs with it, so the rest of the gap is skipped. */
-static int64_t protection_left_ms(const Gabion__SavedSession *saved)
-{
-    int64_t passed_ms = clock_boot_ms() - saved->protect_saved_ms;
-
-    if (saved->protect_left_ms == 0) {
-        return SESSION_PROTECT_MS;
-    }
-    return saved->protect_left_ms - MIN(passed_ms, SESSION_SLOW_MS);
-}
-
 int session_load(struct session *session, const Gabion__SavedSession *saved)
 {
     LOCK_GUARD(&session->lock);
@@ -181,7 +166,11 @@ int session_load(struct session *session, const Gabion__SavedSession *saved)
     session->n_lost = saved->n_lost;
     session->n_data_losses = saved->n_data_losses;
     session->protect_rc = -saved->protect_error;
-    session->protect_until_ms = clock_mono_ms() + protection_left_ms(saved);
+    session->protect_left_ms =
+        saved->protect_error != 0 && saved->protect_left_ms == 0
+            ? SESSION_PROTECT_MS
+            : saved->protect_left_ms;
+    session->protect_counted_ms = clock_mono_ms();
     session->has_trash = saved->has_trash;
     if (!session->knows_quotas) {
         session->has_quotas = saved->has_quotas;

@@ -412,6 +412,7 @@ int64_t session_heartbeat_step(void *context)
 {
     struct session *session = context;
     struct work work;
+    int64_t protect_ms;
     int64_t delay_ms;
 
     if (session_end_if_evicted(session)) {
@@ -420,10 +421,7 @@ int64_t session_heartbeat_step(void *context)
     session_follow_slots(session);
     (void)pthread_mutex_lock(&session->lock);
     delay_ms = find_work_locked(session, &work);
-    if (session->protect_rc != 0 && !session->is_frozen &&
-        clock_mono_ms() < session->protect_until_ms) {
-        session_record_locked(session); /* see protection_left_ms() */
-    }
+    protect_ms = session_count_protection_locked(session);
     (void)pthread_mutex_unlock(&session->lock);
     if (work.n_beats > 0) {
         beat(session, &work);
@@ -434,5 +432,5 @@ int64_t session_heartbeat_step(void *context)
     if (work.refill < SHARDS_MAX) {
         refill(session, work.refill);
     }
-    return delay_ms;
+    return MIN(delay_ms, protect_ms);
 }

@@ -198,8 +198,9 @@ struct session {
     uint64_t writer;                 /* Op.writer */
     uint64_t promised REBUILT;       /* the sum over the shards */
     _Atomic uint64_t n_data_losses;
-    int protect_rc; /* see session_check_destroy() */
-    int64_t protect_until_ms;
+    int protect_rc;           /* see session_check_destroy() */
+    uint32_t protect_left_ms; /* as of `protect_counted_ms`; 0: it is over */
+    int64_t protect_counted_ms REBUILT;
     struct session_turn turn REBUILT;
     struct ledger *ledger REBUILT; /* borrowed, or NULL: see session_record.c */
     unsigned n_reserved REBUILT;   /* numbers that its record still covers */
@@ -413,6 +414,10 @@ void session_promise_end_locked(struct session *session,
 
 /* Cancel the ops of all queues that have a victim and follow `position`. */
 void session_cancel_removals_locked(struct session *session, uint64_t position);
+
+/* Deduct the time since the last call from the protection of originals. Returns
+ * the time until that can end, or INT64_MAX. */
+int64_t session_count_protection_locked(struct session *session);
 
 /* A deferred op has failed with `rc`. */
 void session_op_refused_locked(struct session *session,

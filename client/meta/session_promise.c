@@ -59,8 +59,7 @@ static bool is_granted_locked(const struct session *session,
 
 static bool is_protecting_locked(const struct session *session)
 {
-    return session->protect_rc != 0 &&
-           clock_mono_ms() < session->protect_until_ms;
+    return session->protect_left_ms > 0;
 }
 
 static bool promise_locked(struct session *session,
@@ -170,8 +169,40 @@ static void protect_locked(struct session *session, int rc, bool is_lost)
 {
     session->n_data_losses += is_lost;
     session->protect_rc = rc == -ENOSPC ? rc : -EIO;
-    session->protect_until_ms = clock_mono_ms() + SESSION_PROTECT_MS;
+    session->protect_left_ms = SESSION_PROTECT_MS;
+    session->protect_counted_ms = clock_mono_ms();
     session_record_locked(session);
+}
+
+static bool misses_a_shard_locked(const struct session *session)
+{
+    for (uint32_t i = 0; i < session->n_shards; i++) {
+        if (session->shards[i].number != 0 &&
+            session->shards[i].beats.are_missed) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The period is for programs to reach the removal of their source, so the time
+ * in which they wait for a shard or for a paused mount does not count. */
+int64_t session_count_protection_locked(struct session *session)
+{
+    const int64_t now_ms = clock_mono_ms();
+    const int64_t passed_ms =
+        MIN(now_ms - session->protect_counted_ms, SESSION_SLOW_MS);
+
+    assert(passed_ms >= 0);
+    session->protect_counted_ms = now_ms;
+    if (!is_protecting_locked(session) || session->is_frozen ||
+        misses_a_shard_locked(session)) {
+        return INT64_MAX;
+    }
+    session->protect_left_ms -=
+        (uint32_t)MIN(passed_ms, session->protect_left_ms);
+    session_record_locked(session);
+    return is_protecting_locked(session) ? session->protect_left_ms : INT64_MAX;
 }
 
 void session_op_refused_locked(struct session *session,

@@ -239,6 +239,12 @@ START_TEST(calls_that_destroy_data_fail_for_a_while_after_a_loss)
     ck_assert_int_eq(mount_sim_rename(writer, "copy", "old"), -EIO);
     ck_assert_int_eq(pair_overwrite(writer, "old", 'e', SMALL), -EIO);
     ck_assert(pair_has("old", 'o', LARGE));
+    if (_i == 1) { /* the time of an outage does not count */
+        expire_session();
+        (void)resume();
+        pair_wait_s(SESSION_PROTECT_MS / 2000);
+        ck_assert_int_eq(mount_sim_remove(writer, "old", false), -EIO);
+    }
     pair_wait_s(SESSION_PROTECT_MS / 1000);
     OK(mount_sim_remove(writer, "old", false));
     pair_end();
@@ -720,8 +726,8 @@ int main(void)
     tcase_add_test(tcase, a_close_commits_what_the_mount_no_longer_has);
     tcase_add_test(tcase, bytes_of_refused_objects_are_stored_again);
     tcase_add_test(tcase, a_file_whose_creation_was_lost_fails_every_call);
-    tcase_add_test(tcase,
-                   calls_that_destroy_data_fail_for_a_while_after_a_loss);
+    tcase_add_loop_test(
+        tcase, calls_that_destroy_data_fail_for_a_while_after_a_loss, 0, 2);
     tcase_add_test(tcase,
                    late_data_yields_to_a_write_that_has_restored_the_mtime);
     tcase_add_test(tcase, late_data_does_not_yield_to_new_attributes);

@@ -161,6 +161,19 @@ START_TEST(a_closed_file_still_counts_as_written)
 }
 END_TEST
 
+/* Returns what a successor that gets `left_ms` would hand over in turn. */
+static uint32_t resave_protection(Gabion__SavedSession *saved,
+                                  uint32_t left_ms,
+                                  struct arena *arena)
+{
+    Gabion__SavedMount *mount = SAVED_NEW(arena, saved_mount);
+
+    saved->protect_left_ms = left_ms;
+    OK(session_load(a.client->session, saved));
+    (void)!session_save(a.client->session, arena, mount);
+    return mount->session->protect_left_ms;
+}
+
 START_TEST(a_successor_keeps_the_rest_of_the_protection_of_originals)
 {
     struct session *session = a.client->session;
@@ -175,15 +188,12 @@ START_TEST(a_successor_keeps_the_rest_of_the_protection_of_originals)
     saved->n_shard = 0;
     OK(session_load(session, saved));
     FAILS(session_check_destroy(session), EIO);
-    saved->protect_saved_ms -= 2 * (int64_t)SESSION_PROTECT_MS; /* a pause */
-    OK(session_load(session, saved));
-    FAILS(session_check_destroy(session), EIO);
-    saved->protect_left_ms = 1000;
-    OK(session_load(session, saved));
+    ck_assert_uint_eq(resave_protection(saved, 1234, &arena), 1234);
+    ck_assert_uint_eq(resave_protection(saved, 0, &arena), /* as from 0.5.0 */
+                      SESSION_PROTECT_MS);
+    saved->protect_error = 0;
+    ck_assert_uint_eq(resave_protection(saved, 0, &arena), 0);
     OK(session_check_destroy(session));
-    saved->protect_left_ms = 0; /* as from 0.5.0 */
-    OK(session_load(session, saved));
-    FAILS(session_check_destroy(session), EIO);
     session_thaw(session);
     arena_close(&arena);
 }
