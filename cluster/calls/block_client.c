@@ -572,6 +572,11 @@ static bool client_is_slow(struct block_io *io, uint32_t node)
     return path_watch_is_slow(client_of(io)->rpc, node, true);
 }
 
+static bool client_is_hampered(struct block_io *io, uint32_t node)
+{
+    return path_watch_is_hampered(client_of(io)->rpc, node);
+}
+
 /* Destructor of the thread-specific value. */
 static void release_queue(void *value)
 {
@@ -653,6 +658,7 @@ int block_client_new(struct rpc_client *rpc,
     client->io.cancel = client_cancel;
     client->io.is_up = client_is_up;
     client->io.is_slow = client_is_slow;
+    client->io.is_hampered = client_is_hampered;
     client->io.queue = client_queue;
     client->rpc = rpc;
     client->cluster = map->id;

@@ -97,6 +97,10 @@ struct block_io {
     /* Optional: see block_io_is_slow(). */
     bool (*is_slow)(struct block_io *io, uint32_t node);
 
+    /* Optional: whether the node can be reached, but counts as down because the
+     * path to it loses packets or needs a relay. Sends no request. */
+    bool (*is_hampered)(struct block_io *io, uint32_t node);
+
     /* The queue of the calling thread, made on first use, released when the
      * thread or the io ends. NULL when out of memory. */
     struct block_queue *(*queue)(struct block_io *io);

@@ -6,7 +6,8 @@
  * that the node has.
  *
  * If too many of those nodes have failed or become slow since, but k remain and
- * there are spares, the stripes are read back and stored again. */
+ * there are spares, the stripes are read back and stored again. The spares can
+ * fail too, so that is repeated at growing intervals. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -32,7 +33,10 @@ struct sync {
     struct object_writer *writer; /* borrowed */
     struct block_queue *queue;    /* borrowed */
     uint64_t mark;                /* taken before the first SYNC */
+    int64_t begin_ms;
     int64_t deadline_ms;
+    int64_t replace_ms; /* from when spares may be used */
+    int64_t replace_pause_ms;
     int64_t straggler_ms; /* when the remaining syncs are cancelled */
     uint32_t running;     /* nodes with a SYNC in flight */
     uint32_t failed;      /* nodes whose SYNC failed in this round */
@@ -388,6 +392,13 @@ static void give_up_retired_nodes(struct object_writer *writer)
     }
 }
 
+/* Whether a put would use the node if the others were too few. */
+static bool is_last_resort(struct block_io *io, uint32_t id)
+{
+    return block_io_is_slow(io, id) ||
+           (io->is_hampered != NULL && io->is_hampered(io, id));
+}
+
 /* Whether storing the stripes again would make up for failed or slow nodes. */
 static bool can_use_spares(const struct sync *sync)
 {
@@ -400,7 +411,7 @@ static bool can_use_spares(const struct sync *sync)
 
         n_up += ((sync->failed | sync->running) & 1u << node) == 0 &&
                 (io->is_up(io, id) ||
-                 (sync->failed != 0 && block_io_is_slow(io, id)));
+                 (sync->failed != 0 && is_last_resort(io, id)));
     }
     return (sync->failed != 0 || awaits_only_slow_nodes(sync, 0)) &&
            n_up >= write_quorum_get(writer) && !is_enough(writer) &&
@@ -436,6 +447,25 @@ static int store_again(struct object_writer *writer)
         buf_unref(buf);
     }
     return rc;
+}
+
+/* Store the stripes again, and plan the next attempt. Each may postpone the
+ * deadline, so none is planned for after the original one. */
+static void use_spares(struct sync *sync)
+{
+    const struct objio_config *config = &sync->writer->objio->config;
+    int64_t now_ms;
+
+    end_syncs(sync);
+    /* After a failure, the other stripes wait for their nodes. */
+    (void)store_again(sync->writer);
+    now_ms = clock_mono_ms();
+    sync->deadline_ms = MAX(sync->deadline_ms, now_ms + SYNC_GRACE_MS);
+    sync->replace_pause_ms *= 2;
+    sync->replace_ms = now_ms + sync->replace_pause_ms;
+    if (sync->replace_ms >= sync->begin_ms + config->timeout_ms) {
+        sync->replace_ms = INT64_MAX;
+    }
 }
 
 /* Errors: those of write_outage_examine() */
@@ -490,8 +520,6 @@ static int run(struct sync *sync, bool is_patient)
     struct object_writer *writer = sync->writer;
     struct block_io *io = writer->objio->config.io;
     int64_t pause_ms = RETRY_MS_MIN;
-    int64_t replace_ms =
-        is_patient ? clock_mono_ms() + REPLACE_AFTER_MS : INT64_MAX;
     int rc;
 
     for (;;) {
@@ -505,13 +533,8 @@ static int run(struct sync *sync, bool is_patient)
         if ((rc = check_outage(sync, false)) != 0) {
             return rc;
         }
-        if (clock_mono_ms() >= replace_ms && can_use_spares(sync)) {
-            replace_ms = INT64_MAX;
-            end_syncs(sync);
-            /* After a failure, the other stripes wait for their nodes. */
-            (void)store_again(writer);
-            sync->deadline_ms =
-                MAX(sync->deadline_ms, clock_mono_ms() + SYNC_GRACE_MS);
+        if (clock_mono_ms() >= sync->replace_ms && can_use_spares(sync)) {
+            use_spares(sync);
             continue;
         }
         if (sync->running == 0) {
@@ -560,7 +583,10 @@ static int sync_writer(struct object_writer *writer, bool is_patient)
     sync.writer = writer;
     sync.queue = config->io->queue(config->io);
     sync.mark = objio_mark(writer->objio);
-    sync.deadline_ms = clock_mono_ms() + config->timeout_ms;
+    sync.begin_ms = clock_mono_ms();
+    sync.deadline_ms = sync.begin_ms + config->timeout_ms;
+    sync.replace_pause_ms = REPLACE_AFTER_MS;
+    sync.replace_ms = is_patient ? sync.begin_ms + REPLACE_AFTER_MS : INT64_MAX;
     sync.straggler_ms = INT64_MAX;
     sync.running = 0;
     sync.restarted = 0;

@@ -197,7 +197,13 @@ static int act(struct fake_node *node, struct block_op *op)
             return -ENOSPC;
         }
         break;
+    case FAKE_UNSYNCABLE:
+        if (op->type == BLOCK_SYNC) {
+            return -ETIMEDOUT;
+        }
+        break;
     case FAKE_SLOW:
+    case FAKE_LOSSY:
     case FAKE_UP:
         break;
     }
@@ -352,10 +358,15 @@ static bool fake_is_slow(struct block_io *io, uint32_t node)
     return fake_of(io)->nodes[node].mode == FAKE_SLOW;
 }
 
+static bool fake_is_hampered(struct block_io *io, uint32_t node)
+{
+    return fake_of(io)->nodes[node].mode == FAKE_LOSSY;
+}
+
 static bool fake_is_up(struct block_io *io, uint32_t node)
 {
     return fake_of(io)->nodes[node].mode != FAKE_DOWN &&
-           !fake_is_slow(io, node);
+           !fake_is_slow(io, node) && !fake_is_hampered(io, node);
 }
 
 static struct block_queue *fake_queue(struct block_io *io)
@@ -373,6 +384,7 @@ struct block_fake *block_fake_new(uint32_t n_nodes, uint64_t seed)
     fake->io.cancel = fake_cancel;
     fake->io.is_up = fake_is_up;
     fake->io.is_slow = fake_is_slow;
+    fake->io.is_hampered = fake_is_hampered;
     fake->io.queue = fake_queue;
     fake->random = seed * 2654435769u + 1;
     fake->n_nodes = n_nodes;

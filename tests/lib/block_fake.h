@@ -11,12 +11,14 @@ struct block_fake;
 
 enum fake_mode {
     FAKE_UP,
-    FAKE_DOWN,   /* refuses connections; is_up knows */
-    FAKE_UNSEEN, /* refuses connections; is_up does not know yet */
-    FAKE_HUNG,   /* takes transfers and never answers */
-    FAKE_SLOW,   /* works, but is known to be slow */
-    FAKE_FULL,   /* puts fail with -ENOSPC, but for those that make room */
-    FAKE_BROKEN  /* everything fails with -EIO */
+    FAKE_DOWN,       /* refuses connections; is_up knows */
+    FAKE_UNSEEN,     /* refuses connections; is_up does not know yet */
+    FAKE_HUNG,       /* takes transfers and never answers */
+    FAKE_SLOW,       /* works, but is known to be slow */
+    FAKE_LOSSY,      /* works, but its path is known to lose packets */
+    FAKE_FULL,       /* puts fail with -ENOSPC, but for those that make room */
+    FAKE_UNSYNCABLE, /* only syncs fail, with -ETIMEDOUT */
+    FAKE_BROKEN      /* everything fails with -EIO */
 };
 
 /* Never fails: asserts. */

@@ -710,6 +710,17 @@ bool path_watch_is_slow(struct rpc_client *client,
     return is_slow;
 }
 
+bool path_watch_is_hampered(struct rpc_client *client, uint32_t node)
+{
+    struct path_watch *watch = lock_watch(client);
+    const struct path *path = find_locked(watch, node);
+    bool is_hampered =
+        path != NULL && (path->fault == PATH_LOSS || path->can_relay);
+
+    unlock_watch(watch);
+    return is_hampered;
+}
+
 uint32_t path_watch_distance_us(struct rpc_client *client, uint32_t node)
 {
     struct path_watch *watch = lock_watch(client);

@@ -84,6 +84,10 @@ bool path_watch_is_slow(struct rpc_client *client,
                         uint32_t node,
                         bool is_lagging);
 
+/* Whether the path to `node` is faulty, but calls still arrive: it only loses
+ * packets, or there is a relay. */
+bool path_watch_is_hampered(struct rpc_client *client, uint32_t node);
+
 /* The shortest round trip to `node` that any examination has seen. If there was
  * none, this returns 0 and prompts one. */
 uint32_t path_watch_distance_us(struct rpc_client *client, uint32_t node);

@@ -577,6 +577,43 @@ START_TEST(a_slow_spare_replaces_one_of_two_dead_nodes)
 }
 END_TEST
 
+START_TEST(sync_resorts_to_a_lossy_path_when_another_node_dies)
+{
+    struct cluster *c = new_cluster(6, &ec42);
+
+    begin_object(c, STRIPE);
+    block_fake_set_mode(c->fake, c->nodes[0], FAKE_LOSSY);
+    put_all(c);
+    ck_assert_uint_eq(block_fake_count(c->fake, c->nodes[0]), 0);
+    block_fake_set_mode(c->fake, c->nodes[1], FAKE_DOWN);
+    set_timeout(c, SOON_MS);
+    ck_assert_int_eq(object_writer_sync(c->writer), 0);
+    ck_assert_uint_eq(block_fake_count(c->fake, c->nodes[0]), 1);
+    free_cluster(c);
+}
+END_TEST
+
+/* The first node is down during the put, and replaces the second. It then fails
+ * before it has synced, and the second returns. */
+START_TEST(sync_replaces_a_replacement_that_fails)
+{
+    struct cluster *c = new_cluster(6, &ec42);
+    int64_t begin_ms;
+
+    begin_object(c, STRIPE);
+    block_fake_set_mode(c->fake, c->nodes[0], FAKE_DOWN);
+    put_all(c);
+    block_fake_set_mode(c->fake, c->nodes[0], FAKE_UNSYNCABLE);
+    block_fake_set_mode(c->fake, c->nodes[1], FAKE_DOWN);
+    begin_ms = clock_mono_ms();
+    block_fake_schedule(c->fake, begin_ms + 2500, c->nodes[1], FAKE_UP);
+    set_timeout(c, SOON_MS);
+    ck_assert_int_eq(object_writer_sync(c->writer), 0);
+    ck_assert_uint_eq(object_writer_missing(c->writer), 1u << 0);
+    free_cluster(c);
+}
+END_TEST
+
 START_TEST(what_sync_promised_outlives_a_power_cut)
 {
     struct cluster *c = new_cluster(7, &small42);
@@ -654,6 +691,8 @@ int main(void)
     tcase_add_test(writes, sync_uses_spares_for_two_nodes_that_turn_slow);
     tcase_add_loop_test(writes, a_slow_spare_replaces_one_of_two_dead_nodes, 0,
                         3);
+    tcase_add_test(writes, sync_resorts_to_a_lossy_path_when_another_node_dies);
+    tcase_add_test(writes, sync_replaces_a_replacement_that_fails);
     tcase_add_test(writes, what_sync_promised_outlives_a_power_cut);
     suite_add_tcase(suite, writes);
     return run_suite(suite);
