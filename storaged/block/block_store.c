@@ -80,7 +80,9 @@ static int sync_segments(void *context)
     if (block_store_has_failed(store)) {
         return -EIO;
     }
+    direct_io_begin_sync(&store->direct);
     rc = segment_set_sync(&store->set);
+    direct_io_end_sync(&store->direct);
     metric_calls_add(&store->syncs, rc, clock_mono_ns() - begin_ns);
     if (rc < 0 && rc != -ENOMEM) {
         block_store_fail(store, "sync", rc);

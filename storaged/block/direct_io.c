@@ -44,14 +44,31 @@ void direct_io_init(struct direct_io *direct, int dir_fd)
                                   .credit_ns = TRIAL_NS };
 }
 
+void direct_io_begin_sync(struct direct_io *direct)
+{
+    direct->n_syncs_begun++;
+}
+
+void direct_io_end_sync(struct direct_io *direct)
+{
+    assert(direct->n_syncs_ended < direct->n_syncs_begun);
+    direct->n_syncs_ended++;
+}
+
 void direct_io_note_write(struct direct_io *direct,
                           uint32_t size,
-                          int64_t took_ns)
+                          int64_t took_ns,
+                          uint64_t n_syncs_ended)
 {
     if (took_ns / 1000 * FAST_BYTES_PER_US <= size) {
         direct->is_disk_fast = true;
         direct->credit_ns = CREDIT_NS;
         direct->fastest_ns = 0;
+        return;
+    }
+    /* A sync holds up the writes of any disk. A pause would make the next one
+     * longer, because that would have buffered writes to flush. */
+    if (direct->is_disk_fast && direct->n_syncs_begun != n_syncs_ended) {
         return;
     }
     if (direct->fastest_ns == 0 || took_ns < direct->fastest_ns) {
@@ -127,12 +144,13 @@ int direct_io_write(struct block_store *store,
     if (fd >= 0) {
         uint32_t size = assemble(record, &place, payload, buf->data);
         struct iovec iov = { buf->data, size };
+        uint64_t n_syncs_ended = store->direct.n_syncs_ended;
         int64_t begin_ns = clock_mono_ns();
         ssize_t n = store->disk->write(store->disk, fd, &iov, 1, (off_t)offset);
 
         if (n == (ssize_t)size) {
             direct_io_note_write(&store->direct, size,
-                                 clock_mono_ns() - begin_ns);
+                                 clock_mono_ns() - begin_ns, n_syncs_ended);
             rc = 0;
         } else if (n < 0) {
             rc = (int)n;

@@ -20,6 +20,8 @@ struct block_store;
 struct direct_io {
     _Atomic int64_t paused_until_ms; /* writes are buffered until then */
     atomic_bool is_disk_fast;
+    _Atomic uint64_t n_syncs_begun;
+    _Atomic uint64_t n_syncs_ended;
     int64_t credit_ns;  /* that slow writes may still take */
     int64_t fastest_ns; /* of the slow writes in a row; 0: there is none */
 };
@@ -27,10 +29,16 @@ struct direct_io {
 /* `dir_fd` is a directory on the store's filesystem. */
 void direct_io_init(struct direct_io *direct, int dir_fd);
 
-/* Record that a direct write of `size` bytes took `took_ns`. */
+/* Call these around each sync of the store. */
+void direct_io_begin_sync(struct direct_io *direct);
+void direct_io_end_sync(struct direct_io *direct);
+
+/* Record that a direct write of `size` bytes took `took_ns`, and what
+ * `n_syncs_ended` was when it began. */
 void direct_io_note_write(struct direct_io *direct,
                           uint32_t size,
-                          int64_t took_ns);
+                          int64_t took_ns,
+                          uint64_t n_syncs_ended);
 
 /* Whether a put of `length` bytes should be direct now. */
 bool direct_io_suits_put(const struct block_store *store, uint32_t length);

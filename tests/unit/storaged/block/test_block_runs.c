@@ -218,11 +218,33 @@ START_TEST(writes_are_direct_only_while_the_disk_is_fast)
 {
     struct direct_io direct = { 0 };
 
-    direct_io_note_write(&direct, 1u << 20, 500000);
-    direct_io_note_write(&direct, 1u << 20, 900000000);
+    direct_io_note_write(&direct, 1u << 20, 500000, 0);
+    direct_io_note_write(&direct, 1u << 20, 900000000, 0);
     ck_assert(direct.is_disk_fast && direct.paused_until_ms == 0);
     for (int i = 0; i < 20; i++) {
-        direct_io_note_write(&direct, 1u << 20, 13000000);
+        direct_io_note_write(&direct, 1u << 20, 13000000, 0);
+    }
+    ck_assert(!direct.is_disk_fast && direct.paused_until_ms > 0);
+}
+END_TEST
+
+START_TEST(only_a_fast_disk_is_excused_for_writes_that_meet_a_sync)
+{
+    struct direct_io direct = { 0 };
+    bool is_fast = _i == 0;
+
+    if (is_fast) {
+        direct_io_note_write(&direct, 1u << 20, 500000, 0);
+    }
+    for (uint64_t i = 0; i < 20; i++) {
+        direct_io_begin_sync(&direct);
+        direct_io_note_write(&direct, 1u << 20, 13000000, i);
+        direct_io_end_sync(&direct);
+        direct_io_note_write(&direct, 1u << 20, 13000000, i);
+    }
+    ck_assert_int_eq(direct.paused_until_ms == 0, is_fast);
+    for (int i = 0; i < 20; i++) {
+        direct_io_note_write(&direct, 1u << 20, 13000000, 20);
     }
     ck_assert(!direct.is_disk_fast && direct.paused_until_ms > 0);
 }
@@ -316,6 +338,8 @@ int main(void)
     tcase_add_test(tcase, a_crash_revives_no_block_above_an_open_run);
     tcase_add_loop_test(tcase, direct_and_buffered_puts_share_a_segment, 0, 2);
     tcase_add_test(tcase, writes_are_direct_only_while_the_disk_is_fast);
+    tcase_add_loop_test(
+        tcase, only_a_fast_disk_is_excused_for_writes_that_meet_a_sync, 0, 2);
     tcase_add_test(tcase, the_next_place_separates_past_and_future_puts);
     tcase_add_loop_test(tcase, a_failed_put_harms_no_run, 1, 6);
     tcase_add_test(tcase, beside_streams_a_new_object_gets_a_run_at_once);
