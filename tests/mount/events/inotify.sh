@@ -40,12 +40,15 @@ cp "$build/fusefs/gabion-fusefs" "$work/program"
 
 listen respawn
 check kinds tree listing mounted_file own_changes one_file upload forgotten_parents behind upgrade own_changes crash own_changes
-check unused moved_while_watched working_directory followed overtaken closes rewritten
+check unused moved_while_watched working_directory overtaken closes rewritten
 GABION=$build/ctl/gabion check converted
 has_missed_nothing
 check covered churn unmount
 
 listen rw
+# On a new mount, because the cases that stop the echo use up the time for which readers wait.
+check followed
+has_missed_nothing
 check refused
 ! is_long_form || SHARD=$work/cluster/node1/data/meta/shard-0.db check gap
 check kill
