@@ -3,16 +3,20 @@ project('gabion', 'c',
   license: 'Apache-2.0',
   meson_version: '>= 1.0.0',
   default_options: [
-    'c_std=c11',
     'warning_level=3',
     'buildtype=debugoptimized',
     'b_ndebug=false',
   ])
 
 cc = meson.get_compiler('c')
+if not cc.version().version_compare(cc.get_id() == 'clang' ? '>= 22' : '>= 16')
+  error(('Gabion needs GCC 16, Clang 22 or a later version, not @0@ @1@. Run scripts/setup build, ' +
+    'and configure a new build folder with CC=$(scripts/compiler).').format(cc.get_id(), cc.version()))
+endif
 
+# The option c_std knows c23 only since Meson 1.4, and Debian 12 has 1.0.
 add_project_arguments(
-  '-D_GNU_SOURCE', '-D_FILE_OFFSET_BITS=64',
+  '-std=c23', '-D_GNU_SOURCE', '-D_FILE_OFFSET_BITS=64',
   cc.get_supported_arguments(
     '-Wconversion', '-Wshadow', '-Wvla', '-Wundef', '-Wwrite-strings',
     '-Wcast-qual', '-Wstrict-prototypes', '-Wmissing-prototypes',

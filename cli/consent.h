@@ -1,8 +1,6 @@
 /* Warns before a command does something that is valid but dangerous. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 /* Print `warning` to standard error. Then ask whether to continue, unless

@@ -10,7 +10,6 @@
  * the caller's arena. Thread-safe while the environment does not change. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/memory/arena.h"

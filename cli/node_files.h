@@ -2,7 +2,6 @@
  * /etc/gabion. All functions describe their errors in `msg`. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
  * connection to the cluster. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "cluster/map/cluster_map.h"

@@ -6,7 +6,6 @@
  * All but acl_check() take a value that acl_check() has passed. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -20,12 +20,12 @@
 /* Make room for `n` elements in total. `*capacity`, a size_t that is 0 at
  * first, is the number of elements allocated. The array never shrinks. */
 #define ARRAY_RESERVE(array, capacity, n) \
-    array_reserve(array, capacity, n, sizeof(__typeof__(**(array))))
+    array_reserve(array, capacity, n, sizeof(typeof(**(array))))
 
 /* Make room for one more element in an array that holds `n`. The capacity is
  * implied by `n`, so the array must have been allocated by this macro alone:
  * not by malloc(3) or protobuf-c. `n` may decrease between calls. */
-#define ARRAY_GROW(array, n) array_grow(array, n, sizeof(__typeof__(**(array))))
+#define ARRAY_GROW(array, n) array_grow(array, n, sizeof(typeof(**(array))))
 
 /* The functions behind the macros. `size` is that of one element. */
 MUST_CHECK int array_reserve(void *array,

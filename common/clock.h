@@ -2,7 +2,6 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Monotonic time in milliseconds or nanoseconds (CLOCK_MONOTONIC). Deadlines

@@ -6,7 +6,6 @@
  * inodes do. Out of memory, it contains all numbers. Not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #pragma once
 
 #include <getopt.h>
-#include <stdbool.h>
 
 #include "common/err.h"
 

@@ -6,7 +6,6 @@
  * characters. The file is UTF-8, or UTF-16 with a byte order mark. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
  * names. A name is one component of a path. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum database_role {

@@ -2,7 +2,6 @@
  * percent-encoding (RFC 3986). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

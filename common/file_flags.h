@@ -2,7 +2,6 @@
  * the values of Linux, also in databases and streams. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FILE_FLAG_IMMUTABLE 0x10u

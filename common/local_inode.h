@@ -1,7 +1,6 @@
 /* Restores the attributes of an inode that local_tree.h has created. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

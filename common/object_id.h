@@ -1,7 +1,6 @@
 /* Identifiers of objects and blocks. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define OBJECT_ID_SIZE  16u

@@ -1,7 +1,6 @@
 /* Node addresses: parsing, and conversion to gRPC targets. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>

@@ -22,7 +22,7 @@
 #define DEFINE_ORDER(name, type, item, ...)                             \
     static inline int name(const void *left, const void *right)         \
     {                                                                   \
-        const __typeof__(type) *(item);                                 \
+        const typeof(type) *(item);                                     \
         int order = 0;                                                  \
                                                                         \
         ORDER_SELECT(__VA_ARGS__, 5, 4, 3, 2, 1, 0)(item, __VA_ARGS__); \
@@ -47,10 +47,10 @@
 
 /* The size of an element. It is that of an invalid type if the order is for
  * other elements. */
-#define ORDER_ITEM_SIZE(items, order)                                      \
-    sizeof(order##_item[__builtin_types_compatible_p(__typeof__(*(items)), \
-                                                     order##_item)         \
-                            ? 1                                            \
+#define ORDER_ITEM_SIZE(items, order)                                  \
+    sizeof(order##_item[__builtin_types_compatible_p(typeof(*(items)), \
+                                                     order##_item)     \
+                            ? 1                                        \
                             : -1])
 
 #define ORDER_SELECT(a, b, c, d, e, n, ...) ORDER_##n
@@ -62,7 +62,7 @@
 /* Adding 0 turns an array into a pointer, and a small integer into an int. */
 #define ORDER_1(item, key)                         \
     if (order == 0) {                              \
-        __typeof__((key) + 0) first;               \
+        typeof((key) + 0) first;                   \
                                                    \
         (item) = left;                             \
         first = (key);                             \

@@ -5,7 +5,6 @@
  * changes it with state_move(). The user provides any locking. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>

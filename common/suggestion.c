@@ -1,7 +1,6 @@
 #include "common/suggestion.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>

@@ -1,4 +1,5 @@
 ctl_sources = []
+ctl_args = []
 subdir('util')
 subdir('host')
 subdir('setup')
@@ -15,7 +16,7 @@ subdir('identity')
 subdir('server')
 subdir('disk')
 
-ctl_lib = static_library('ctl', ctl_sources, dependencies: [cli, jansson, microhttpd])
+ctl_lib = static_library('ctl', ctl_sources, c_args: ctl_args, dependencies: [cli, jansson, microhttpd])
 ctl = declare_dependency(link_with: ctl_lib, dependencies: [cli, jansson])
 ctl_program = executable('gabion', 'main.c', dependencies: ctl,
   c_args: version_arg, install: true)

@@ -1,8 +1,6 @@
 /* The gateway's connection to the cluster, and all that depends on it. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 #include "client/api/client_config.h"

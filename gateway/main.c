@@ -33,7 +33,7 @@ enum {
 static bool is_aborting;
 
 /* Set on the main thread while a signal to stop may interrupt its calls. */
-static _Thread_local bool obeys_signals;
+static thread_local bool obeys_signals;
 
 static bool is_stop_pending(void)
 {

@@ -2,8 +2,6 @@
  * are also keys of a bucket "minio", which S3 clients can still reach. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "gateway/protocol/request.h"
 
 enum minio_check {

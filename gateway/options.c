@@ -248,8 +248,8 @@ static const struct setting rows[] = {
 static const struct setting_table settings =
     SETTING_TABLE("s3", SETTING_STYLE_OPTION, rows);
 
-_Static_assert(offsetof(struct gateway_options, webhooks) == 0,
-               "both tables have the same target");
+static_assert(offsetof(struct gateway_options, webhooks) == 0,
+              "both tables have the same target");
 
 /* ------------------------------------------------------------- command line */
 

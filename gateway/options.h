@@ -2,7 +2,6 @@
  * file's section [s3] is also an option, with '-' for '_'. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 #include "gateway/request_metrics.h"
 
-_Static_assert(S3_OP_COUNT <= METRIC_TABLE_SIZE, "every operation has room");
+static_assert(S3_OP_COUNT <= METRIC_TABLE_SIZE, "every operation has room");
 
 #define ADD(counter, n) ((void)__atomic_fetch_add(counter, n, __ATOMIC_RELAXED))
 

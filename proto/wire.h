@@ -2,7 +2,6 @@
 #pragma once
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -95,9 +94,9 @@ static inline void *wire_clone(const ProtobufCMessage *message)
  * owns, or NULL when out of memory. A wrong `type` does not compile. */
 #define WIRE_ADD(parent, field, type)                                  \
     ((void)sizeof gabion__##type##__get_packed_size(*(parent)->field), \
-     (__typeof__(*(parent)->field))wire_add(&(parent)->field,          \
-                                            &(parent)->n_##field,      \
-                                            &gabion__##type##__descriptor))
+     (typeof(*(parent)->field))wire_add(&(parent)->field,              \
+                                        &(parent)->n_##field,          \
+                                        &gabion__##type##__descriptor))
 
 static inline void *wire_add(void *field,
                              size_t *n,

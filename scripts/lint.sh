@@ -53,7 +53,7 @@ python_files | xargs -r flake8
 python_files | sed '/^tests\//d' | xargs -r mypy --strict --scripts-are-modules --no-error-summary --cache-dir=/dev/null
 
 dir=build-lint
-[ -f $dir/build.ninja ] || CC=clang meson setup $dir -Dbuildtype=debug >/dev/null
+[ -f $dir/build.ninja ] || CC=clang-22 meson setup $dir -Dbuildtype=debug >/dev/null
 # Generated headers must exist before any source can be parsed.
 git ls-files '*.proto' | sed 's/proto$/pb-c.h/' | xargs ninja -C $dir --quiet
 
@@ -67,7 +67,7 @@ cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
     -D_GNU_SOURCE -I. -I$dir common proto cluster client fusefs gateway storaged cli ctl transfer csi
 
 echo "lint: clang-tidy"
-tidy=(clang-tidy --quiet -p "$dir"
+tidy=(clang-tidy-22 --quiet -p "$dir"
     --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang "--extra-arg=max-nodes=$max_nodes")
 # Otherwise it prepares thousands of corrections of generated names for each file, and then discards them.
 echo 'Checks: "-*"' >$dir/proto/.clang-tidy

@@ -1,7 +1,6 @@
 /* The options of gabion-storaged: its command line and storaged.conf. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -1,6 +1,5 @@
 /* The command line of `gabion extract`. */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -150,9 +150,9 @@ static const char *describe_fault(enum data_fault fault)
 
 /* Leave the cluster and start over. The log may be on the failed disk, so the
  * sockets come first. */
-static _Noreturn void restart(const struct process *process,
-                              enum data_fault fault,
-                              const char *reason)
+[[noreturn]] static void restart(const struct process *process,
+                                 enum data_fault fault,
+                                 const char *reason)
 {
     struct restart next =
         restart_plan(&process->restart, fault, clock_mono_ms());

@@ -1,6 +1,5 @@
 /* Creates the components of a node, and connects them with callbacks. */
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <unistd.h>
 

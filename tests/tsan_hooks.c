@@ -12,9 +12,9 @@
 #include <grpc/grpc.h>
 
 /* The linker's --wrap sends all calls of grpc_NAME() to hook_NAME(). */
-#define HOOK(name)                                                     \
-    __typeof__(grpc_##name) real_##name __asm__("__real_grpc_" #name); \
-    __typeof__(grpc_##name) hook_##name __asm__("__wrap_grpc_" #name)
+#define HOOK(name)                                                 \
+    typeof(grpc_##name) real_##name __asm__("__real_grpc_" #name); \
+    typeof(grpc_##name) hook_##name __asm__("__wrap_grpc_" #name)
 
 HOOK(call_start_batch);
 HOOK(completion_queue_next);

@@ -7,7 +7,6 @@
 #include "cli/output/json.h"
 
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

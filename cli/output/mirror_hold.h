@@ -2,8 +2,6 @@
  * one that will return, so it keeps the hold, and commands name it. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "proto/snapshot.pb-c.h"
 

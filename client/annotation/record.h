@@ -6,7 +6,6 @@
  * other bytes. These functions neither allocate nor free memory. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/annotation.pb-c.h"

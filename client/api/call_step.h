@@ -11,7 +11,6 @@
  * is recorded and no step counts as done. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

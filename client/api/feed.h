@@ -10,7 +10,6 @@
  * needs the front end's caches or waits for another mount. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

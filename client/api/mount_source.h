@@ -2,7 +2,6 @@
  * HOST[:PORT][,HOST[:PORT]...]:/[SUBDIR]. Pure functions. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/err.h"

@@ -5,7 +5,6 @@
  * earlier have no such attribute. */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 #define OPTIONS_REQUEST_XATTR "system.gabion.options"

@@ -6,8 +6,8 @@
 
 #define INO_REALM_RESERVED 3072u
 
-_Static_assert(MAP_CLIENTS_MAX < INO_REALM_RESERVED,
-               "a realm has the number of a client");
+static_assert(MAP_CLIENTS_MAX < INO_REALM_RESERVED,
+              "a realm has the number of a client");
 
 /* There are 2^SNAPSHOT_INO_BITS values of st_ino for those realms. */
 #define SNAPSHOT_INO_BITS 50u

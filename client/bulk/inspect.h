@@ -6,7 +6,7 @@
 #include "client/bulk/bulk.h"
 
 /* NOLINTNEXTLINE(misc-redundant-expression) */
-_Static_assert(PARALLEL_CHUNK_MAX <= INSPECT_QUERIES_MAX, "a chunk fits");
+static_assert(PARALLEL_CHUNK_MAX <= INSPECT_QUERIES_MAX, "a chunk fits");
 
 struct inspection {
     uint64_t snapshot;  /* 0: the live inodes */

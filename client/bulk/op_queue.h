@@ -6,7 +6,6 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"

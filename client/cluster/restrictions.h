@@ -3,7 +3,6 @@
  * needs to know where path resolution starts. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

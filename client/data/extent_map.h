@@ -8,7 +8,6 @@
  * priorities keep balanced. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

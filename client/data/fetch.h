@@ -3,7 +3,6 @@
  * one, whatever their order in the file. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

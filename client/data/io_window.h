@@ -13,7 +13,6 @@
  * until the other disks are busy too. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

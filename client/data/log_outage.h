@@ -2,7 +2,6 @@
  * Thread-safe. Times are those of clock_mono_ms(). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/object/objio.h"

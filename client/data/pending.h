@@ -7,7 +7,6 @@
  * generation. Not thread-safe: guarded by the file's lock. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

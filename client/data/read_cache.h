@@ -19,7 +19,6 @@
  * Small parts are loaded in batches, which share their RPCs. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
  * sequential read over several threads, so they may arrive in any order. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
  * fresh pages cost more than encoding a stripe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -18,7 +18,6 @@
  * (file_inline.c). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -6,8 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 enum flush_outcome {
     FLUSH_OK,        /* the data is committed, or no step has failed so far */
     FLUSH_RESTART,   /* the file or the session has changed during the flush */

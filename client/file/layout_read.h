@@ -3,7 +3,6 @@
  * file_read(), this never switches to a newer layout. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

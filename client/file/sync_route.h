@@ -6,7 +6,6 @@
  * tries both. The caller serializes the calls. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "client/ledger/handover_marks.h"

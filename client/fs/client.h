@@ -2,7 +2,6 @@
  * layer. Only the library sees them. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/calls/block_client.h"

@@ -19,7 +19,7 @@
 
 /* The client whose root this thread is fetching, if that result can be done
  * without. Borrowed. */
-static _Thread_local const struct client *fetching;
+static thread_local const struct client *fetching;
 
 /* ---------------------------------------------------------- what is missing */
 

@@ -28,8 +28,8 @@
 
 PROPERTY_ASSERT(VOLUME, RENAME, CONFINE);
 
-_Static_assert(RENAME_NOREPLACE == 1 && RENAME_EXCHANGE == 2,
-               "metadata.proto's Rename.flags has the bits of renameat2(2)");
+static_assert(RENAME_NOREPLACE == 1 && RENAME_EXCHANGE == 2,
+              "metadata.proto's Rename.flags has the bits of renameat2(2)");
 
 /* The position of the replaced inode in the result of a Rename. */
 #define RESULT_VICTIM 3u

@@ -17,11 +17,11 @@
     (FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_ATIME | FS_SET_MTIME)
 #define NOW_BITS (FS_SET_ATIME_NOW | FS_SET_MTIME_NOW)
 
-_Static_assert(FS_SET_MODE == SET_ATTR_MODE && FS_SET_UID == SET_ATTR_UID &&
-                   FS_SET_GID == SET_ATTR_GID &&
-                   FS_SET_ATIME == SET_ATTR_ATIME &&
-                   FS_SET_MTIME == SET_ATTR_MTIME,
-               "FS_SET_* are the bits of metadata.proto's SetAttr.valid");
+static_assert(FS_SET_MODE == SET_ATTR_MODE && FS_SET_UID == SET_ATTR_UID &&
+                  FS_SET_GID == SET_ATTR_GID &&
+                  FS_SET_ATIME == SET_ATTR_ATIME &&
+                  FS_SET_MTIME == SET_ATTR_MTIME,
+              "FS_SET_* are the bits of metadata.proto's SetAttr.valid");
 
 /* Clamps the time to what 64 bits hold: the years 1677 to 2262. */
 static int64_t to_ns(struct timespec time)

@@ -14,8 +14,6 @@
  * tier. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 #include "client/inode/inode.h"

@@ -21,7 +21,7 @@
 
 #define SLOT_BITS 10
 
-_Static_assert(METADATA_SLOTS == 1u << SLOT_BITS, "bits of a slot");
+static_assert(METADATA_SLOTS == 1u << SLOT_BITS, "bits of a slot");
 
 /* Whether the directory's depth is known and within the limits. The kernel
  * holds the directories above one that it uses, so they are in the table, with

@@ -16,7 +16,6 @@
  * because that layer calls back into this one when it commits. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

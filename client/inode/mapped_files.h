@@ -8,7 +8,6 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "cluster/meta/mapped_limits.h"
 #include "proto/metadata.pb-c.h"

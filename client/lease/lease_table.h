@@ -11,7 +11,6 @@
  * those of clock_mono_ms(). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

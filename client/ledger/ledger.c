@@ -30,7 +30,7 @@
 /* The mapping takes this fraction of an address space that has a limit. */
 #define ADDRESS_PART 4u
 
-static _Noreturn void out_of_memory(void)
+[[noreturn]] static void out_of_memory(void)
 {
     log_error("out of shared memory for the state that survives a crash");
     abort();

@@ -10,7 +10,6 @@
  * since. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -2,7 +2,6 @@
  * thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -14,7 +14,7 @@ struct inherited_step {
     struct commit_ticket *ticket REBUILT; /* counted */
 };
 
-static _Thread_local struct {
+static thread_local struct {
     uint64_t id;
     enum call_step step;
     uint64_t inherited; /* the value of the step that was done */

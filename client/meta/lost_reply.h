@@ -18,7 +18,6 @@
  *    record of the file's last writer decides (client/file/file_state.c). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -2,7 +2,6 @@
  * its tests. meta_call.c describes the retries. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

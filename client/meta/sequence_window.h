@@ -8,7 +8,6 @@
  * Not thread-safe: the owner must lock it. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -20,8 +19,8 @@
  * plus the deferred ops of one message. */
 #define SEQUENCE_WINDOW_SIZE 512u
 
-_Static_assert(SEQUENCE_WINDOW_SIZE <= OP_ABANDONED_MAX,
-               "an op can name all that were abandoned");
+static_assert(SEQUENCE_WINDOW_SIZE <= OP_ABANDONED_MAX,
+              "an op can name all that were abandoned");
 
 struct sequence_window {
     uint64_t next; /* next to assign, from 1 */

@@ -13,7 +13,6 @@
  * (storaged/meta/session/sessions.h). Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/validate/validate.h"

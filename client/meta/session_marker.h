@@ -10,7 +10,6 @@
  * The markers are in the directory `sessions` of client/meta/state_dir.h. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -8,7 +8,6 @@
  * Thread-safe; nothing blocks. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

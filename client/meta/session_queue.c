@@ -19,7 +19,7 @@
  * that happens to one other inode in 5,000. */
 #define N_PROBES 4u
 
-_Static_assert(SESSION_DEFERRED_SLOTS == UINT16_MAX + 1, "see concern_of()");
+static_assert(SESSION_DEFERRED_SLOTS == UINT16_MAX + 1, "see concern_of()");
 
 static uint32_t *concern_of(struct session *session,
                             uint64_t ino,

@@ -184,8 +184,8 @@ static bool may_follow(struct shard_routes *routes,
 {
     uint64_t version = shard_routes_slots_version(routes);
 
-    _Static_assert(sizeof routes->slot_shard == sizeof map->slot_shard,
-                   "a shard for each slot");
+    static_assert(sizeof routes->slot_shard == sizeof map->slot_shard,
+                  "a shard for each slot");
 
     return map->n_shards >= routes->n_shards &&
            (map->slots_version > version ||

@@ -7,7 +7,6 @@
  * leader. Thread-safe; no call blocks. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,8 +2,6 @@
  * in it. Not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/validate/validate.h"
 
 #include "client/ledger/handover_marks.h"

@@ -8,7 +8,6 @@
 
 #include <dirent.h>
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "common/err.h"
 #include "common/hash_table.h"

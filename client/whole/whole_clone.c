@@ -1,5 +1,6 @@
 /* Appending ranges of other files to a draft, and re-encoding a draft. */
 #include <assert.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -210,7 +211,7 @@ static int check_ranges(const struct fs_draft *draft,
     uint64_t size = 0;
 
     for (size_t i = 0; i < n_ranges; i++) {
-        if (__builtin_add_overflow(size, ranges[i].length, &size)) {
+        if (ckd_add(&size, size, ranges[i].length)) {
             return -EFBIG;
         }
     }

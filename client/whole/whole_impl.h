@@ -7,7 +7,7 @@
 #include "client/fs/fs_impl.h"
 
 /* NOLINTNEXTLINE(misc-redundant-expression) */
-_Static_assert(FS_ANNOTATION_MAX == ANNOTATION_SIZE_MAX, "the shard's limit");
+static_assert(FS_ANNOTATION_MAX == ANNOTATION_SIZE_MAX, "the shard's limit");
 
 /* A draft begins in memory. When it outgrows that, or shares extents, it is
  * *staged*: it gets an inode without a name, which is written like any file.

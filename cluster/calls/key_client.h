@@ -1,7 +1,6 @@
 /* Fetching data encryption keys from the nodes. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

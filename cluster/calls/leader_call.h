@@ -3,7 +3,6 @@
  * hints, until the leader replies. Most callers use it through routes.h. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -15,7 +15,7 @@ static bool is_candidate(const struct leader_search *search,
                          const struct cluster_shard *shard,
                          uint32_t node)
 {
-    _Static_assert(REPLICAS_MAX <= 32, "a bit for each replica");
+    static_assert(REPLICAS_MAX <= 32, "a bit for each replica");
 
     for (size_t i = 0; i < shard->n_replicas; i++) {
         if (shard->replicas[i] == node && (search->failed >> i & 1) != 0) {

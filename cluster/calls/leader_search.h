@@ -4,7 +4,6 @@
  * caller makes the calls and the pauses. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -7,7 +7,6 @@
  * The caller runs the steps on a thread of its own. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

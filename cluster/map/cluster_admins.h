@@ -2,8 +2,6 @@
  * AdminIdentity in cluster.proto and docs/design/access-control.md. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/tls/certificate.h"

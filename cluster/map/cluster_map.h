@@ -4,7 +4,6 @@
  * use it. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/slot_set.h"

@@ -9,8 +9,6 @@
  * Nodes treat policies and key sets as opaque text. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/map/cluster_map.h"
 #include "common/crypto/access_key.h"
 #include "common/err.h"

@@ -7,7 +7,6 @@
  * does not jump while a node is unreachable. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,8 +9,6 @@
  * deterministic and do not resolve names. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "common/object/placement.h"
 #include "proto/cluster.pb-c.h"

@@ -2,7 +2,6 @@
  * message. Sorted arrays are searched with common/sorted.h. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

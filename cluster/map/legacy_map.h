@@ -6,7 +6,6 @@
  * map that has the current ranges in them. Nodes must never use that copy. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

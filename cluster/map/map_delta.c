@@ -1,7 +1,6 @@
 #include "cluster/map/map_delta.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <zstd.h>
 

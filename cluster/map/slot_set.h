@@ -1,7 +1,6 @@
 /* A set of metadata slots (cluster/meta/ino.h). A zeroed one is empty. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/validate/validate.h"

@@ -4,7 +4,6 @@
  * so releases that ignore names derive the same failure domains. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -4,7 +4,6 @@
  * part of the protocol. A filter is an array of bytes, which are 0 at first. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

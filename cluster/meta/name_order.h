@@ -2,7 +2,6 @@
  * names that extend it. SQLite orders BLOBs in the same way. */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 #include <protobuf-c/protobuf-c.h>

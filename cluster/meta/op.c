@@ -11,7 +11,7 @@
 #include "cluster/meta/op_table.h"
 #include "common/op_flags.h"
 
-_Static_assert(sizeof(Gabion__Op__BodyCase) == sizeof(int), "needs no padding");
+static_assert(sizeof(Gabion__Op__BodyCase) == sizeof(int), "needs no padding");
 
 /* This function does not compile if an op of the schema has no row. */
 #pragma GCC diagnostic error "-Wswitch"

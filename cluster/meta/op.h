@@ -2,8 +2,6 @@
  * layers need it. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/metadata.pb-c.h"
 
 enum op_trait {

@@ -311,7 +311,7 @@ ROW(TAKE_DIGEST, take_digest, apply_take_digest, TRAITS(OP_BY_LEADER), LEVEL(0),
 #define OP_PLAN_IN_PLAN(x) (x)
 /* clang-format on */
 
-#define OP_BODY_TYPE(member) __typeof__(*((Gabion__Op *)NULL)->member)
+#define OP_BODY_TYPE(member) typeof(*((Gabion__Op *)NULL)->member)
 
 #define OP_CASE(id, member, value)               \
     case GABION__OP__BODY_##id: {                \

@@ -84,13 +84,13 @@ enum property {
 enum {
     PROPERTY_TABLE(PROPERTY_ROW_CELLS)
 };
-_Static_assert(PROPERTY_OPERATIONS == 8, "each operation needs a column");
+static_assert(PROPERTY_OPERATIONS == 8, "each operation needs a column");
 
 /* For example: PROPERTY_ASSERT(VOLUME, RENAME, CONFINE); */
-#define PROPERTY_ASSERT(id, operation, rule)              \
-    _Static_assert((int)PROPERTY_##id##_AT_##operation == \
-                       (int)PROPERTY_RULE_##rule,         \
-                   "this code implements another rule than the table has")
+#define PROPERTY_ASSERT(id, operation, rule)             \
+    static_assert((int)PROPERTY_##id##_AT_##operation == \
+                      (int)PROPERTY_RULE_##rule,         \
+                  "this code implements another rule than the table has")
 
 #define PROPERTY_ROW_RULES(id, ...)                            \
     { PROPERTY_##id##_AT_PRUNE,   PROPERTY_##id##_AT_RENAME,   \

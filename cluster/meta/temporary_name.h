@@ -2,7 +2,6 @@
  * Listeners treat these names as outside the tree. */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 #define TEMPORARY_OF_CONVERT ".gabion-volume-"

@@ -4,7 +4,6 @@
  * store it, and older commands ignore a time that follows the removal. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TRASH_SERIES_FLAG    (INT64_C(1) << 62)

@@ -1,8 +1,6 @@
 /* The catalog's records of stored backups. Pure functions. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/snapshot.pb-c.h"
 
 /* The holds of the jobs that run with a client's identity begin with this. */

@@ -4,8 +4,6 @@
  * has a given stamp with a chance of 1 in 40,000. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/metadata.pb-c.h"
 
 /* Derive a stamp, which is never 0, from any number. */

@@ -1,7 +1,6 @@
 /* Listing and changing snapshots: the client of proto/snapshot.proto. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -6,7 +6,6 @@
  * dead or have never started. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 /* What nodes, clients and tools share about quotas (docs/design/usage.md). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/metadata.pb-c.h"

@@ -1,7 +1,6 @@
 /* Validation of the ops and requests of cross-shard transactions. */
 #include <errno.h>
 #include <inttypes.h>
-#include <stdbool.h>
 #include <sys/stat.h>
 
 #include "cluster/meta/ino.h"

@@ -2,6 +2,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -156,9 +157,9 @@ static int take_integer(struct cursor *cursor, uint64_t *ret_number)
         return -EINVAL;
     }
     while (is_at_digit(cursor)) {
-        if (__builtin_mul_overflow(*ret_number, 10U, ret_number) ||
-            __builtin_add_overflow(
-                *ret_number, (unsigned)(*cursor->next++ - '0'), ret_number)) {
+        if (ckd_mul(ret_number, *ret_number, 10U) ||
+            ckd_add(ret_number, *ret_number,
+                    (unsigned)(*cursor->next++ - '0'))) {
             return -ERANGE;
         }
     }
@@ -191,9 +192,8 @@ static int add_product(struct decimal number, uint64_t factor, uint64_t *sum)
                         factor % MILLION * number.millionths / MILLION;
     uint64_t whole;
 
-    return __builtin_mul_overflow(number.whole, factor, &whole) ||
-                   __builtin_add_overflow(*sum, whole, sum) ||
-                   __builtin_add_overflow(*sum, fraction, sum)
+    return ckd_mul(&whole, number.whole, factor) || ckd_add(sum, *sum, whole) ||
+                   ckd_add(sum, *sum, fraction)
                ? -ERANGE
                : 0;
 }

@@ -1,7 +1,6 @@
 /* The parser of the kernel's list of mounts. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/types.h>
 

@@ -3,7 +3,6 @@
  * LF, CR LF or CR. Buffers are wiped, because a file may hold secrets. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/err.h"

@@ -16,8 +16,8 @@
 #define DERIVED_LENGTH 40u
 #define PADDED_SIZE    (ACCESS_KEY_SECRET_SIZE - 1)
 
-_Static_assert(ACCESS_KEY_SEALED_SIZE == sizeof(struct aead_seal) + PADDED_SIZE,
-               "the format of a sealed secret key");
+static_assert(ACCESS_KEY_SEALED_SIZE == sizeof(struct aead_seal) + PADDED_SIZE,
+              "the format of a sealed secret key");
 
 int access_key_generate_master(struct access_key_master *ret_master)
 {
@@ -87,7 +87,7 @@ static int derive_key(const struct access_key_master *master,
                       const char *label,
                       struct cipher_key *ret_key)
 {
-    _Static_assert(sizeof ret_key->bytes == DIGEST_SHA256_SIZE, "one HMAC");
+    static_assert(sizeof ret_key->bytes == DIGEST_SHA256_SIZE, "one HMAC");
     return digest_hmac(DIGEST_SHA256, master->bytes, sizeof master->bytes,
                        label, strlen(label), ret_key->bytes);
 }

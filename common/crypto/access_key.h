@@ -11,7 +11,6 @@
  * Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/crypto/cipher.h"

@@ -5,7 +5,6 @@
 #include <limits.h>
 #include <openssl/evp.h>
 #include <openssl/rand.h>
-#include <stdbool.h>
 
 static bool transform(EVP_CIPHER_CTX *state, struct aead_message message)
 {

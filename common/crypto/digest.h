@@ -4,7 +4,6 @@
  * at a time. The only error is -ENOMEM. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
  * and every fragment records its own position. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 #include "common/memory/arena.h"
 
-#include <stdalign.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,7 +30,7 @@ struct arena_cleanup {
     void *object;
 };
 
-static _Noreturn void out_of_memory(void)
+[[noreturn]] static void out_of_memory(void)
 {
     log_error("out of memory");
     abort();
@@ -77,7 +77,7 @@ void *arena_array(struct arena *arena, size_t n, size_t size)
 {
     size_t total;
 
-    if (__builtin_mul_overflow(n, size, &total)) {
+    if (ckd_mul(&total, n, size)) {
         out_of_memory();
     }
     return arena_alloc(arena, total);

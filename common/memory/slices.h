@@ -2,7 +2,6 @@
  * network. Keeping them there saves a copy. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/uio.h>

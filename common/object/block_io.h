@@ -3,7 +3,6 @@
  * gRPC; tests substitute fakes that inject faults. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

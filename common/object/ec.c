@@ -13,7 +13,6 @@
 #include <isa-l/erasure_code.h>
 #include <limits.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

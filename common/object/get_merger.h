@@ -10,7 +10,6 @@
  * and yields the processor once before it is sent. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

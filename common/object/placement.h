@@ -11,7 +11,6 @@
  * that take an object use that of its class. The others describe one table. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

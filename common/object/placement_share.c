@@ -1,7 +1,6 @@
 #include "common/object/placement_share.h"
 
 #include <assert.h>
-#include <stdbool.h>
 
 #define WHOLE ((uint64_t)1 << PLACEMENT_SHARE_BITS)
 

@@ -1,7 +1,6 @@
 #include "common/object/placement_spares.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/param.h>
 

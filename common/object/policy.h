@@ -16,7 +16,6 @@
  *   8..12  k          16, 17  see below     24..31  the period's number */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -9,7 +9,6 @@
  * advance only during its calls. One thread makes all calls on a stream. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
  * of CHECKSUM_UNIT up to STRIPE_UNIT_MAX. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define STRIPE_UNIT_MAX (1u << 20)

@@ -2,7 +2,7 @@
 
 #include <limits.h>
 #include <pthread.h>
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <time.h>
 
 #include "common/clock_pause.h"
@@ -123,8 +123,7 @@ gpr_timespec rpc_deadline(int64_t mono_ms)
 {
     int64_t ms;
 
-    if (__builtin_add_overflow(clock_system_ms(mono_ms), clock_offset_ms,
-                               &ms)) {
+    if (ckd_add(&ms, clock_system_ms(mono_ms), clock_offset_ms)) {
         ms = INT64_MAX;
     }
     return gpr_time_from_millis(ms, GPR_CLOCK_MONOTONIC);

@@ -3,7 +3,6 @@
  * For the rpc_* modules only: gRPC stays inside them. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <grpc/grpc.h>

@@ -1,7 +1,6 @@
 /* The authenticated caller of an RPC to a server that has an identity. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/err.h"

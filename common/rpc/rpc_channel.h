@@ -4,7 +4,6 @@
  * For rpc_link.c, whose lock guards the channels and their exchanges. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -7,7 +7,6 @@
  * polls: one of the client's own, or a server's. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

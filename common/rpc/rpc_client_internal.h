@@ -2,7 +2,6 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <sys/queue.h>
 
 #include "common/rpc/rpc_client.h"

@@ -4,7 +4,6 @@
  * For the rpc_* modules only. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <grpc/grpc_security.h>

@@ -4,8 +4,6 @@
  * so that requests served and calls made can share the queue and its thread. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 struct grpc_completion_queue;

@@ -1,8 +1,6 @@
 /* Server internals, private to the request and stream parts of rpc_server. */
 #pragma once
 
-#include <stdbool.h>
-
 #include <grpc/grpc.h>
 
 #include "common/rpc/rpc_caller.h"

@@ -15,7 +15,6 @@
  * submitting thread sends a frame directly unless other frames are queued. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
  * Thread-safe. For the rpc_* modules only. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <grpc/grpc.h>

@@ -43,8 +43,8 @@ static void draw(const struct progress *progress,
     int room = columns_of(progress->file) - 1;
     int width = room - (int)strlen("[] 100 %  ") - (int)strlen(words);
 
-    _Static_assert(sizeof full == BAR_MAX + 1 && sizeof empty == sizeof full,
-                   "bars of one width");
+    static_assert(sizeof full == BAR_MAX + 1 && sizeof empty == sizeof full,
+                  "bars of one width");
     if (width >= BAR_MIN) {
         int done;
 

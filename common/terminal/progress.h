@@ -2,7 +2,6 @@
  * an occasional plain line. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -1,7 +1,6 @@
 /* Normalized absolute paths. */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 /* Whether `path` is `top` or below it. */

@@ -1,7 +1,6 @@
 /* Validation of UTF-8 (RFC 3629). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* The size in bytes of the character that `text` starts with, or 0 if that is

@@ -1,7 +1,6 @@
 #include "common/thread/job_local.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "common/thread/lock_guard.h"
@@ -17,7 +16,7 @@ struct job_value {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 /* The values of the shared worker that this thread runs, or NULL. */
-static _Thread_local struct job_values *adopted;
+static thread_local struct job_values *adopted;
 
 int job_local_init(struct job_local *local, void (*release)(void *value))
 {

@@ -2,7 +2,6 @@
  * this process's pid namespace, and 0 for a thread outside it. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/types.h>

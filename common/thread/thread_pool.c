@@ -21,7 +21,7 @@ struct pool_thread {
 
 struct thread_pool {
     const char *name; /* borrowed */
-    __typeof__(worker_start) *start;
+    typeof(worker_start) *start;
     unsigned n_max;       /* elements of `threads` */
     pthread_mutex_t lock; /* guards the fields below, and all tasks */
     pthread_cond_t done;  /* a task has run, or a thread has become idle */
@@ -133,7 +133,7 @@ static int add_thread_locked(struct thread_pool *pool)
 static int new_pool(const char *name,
                     unsigned n_threads,
                     unsigned n_max,
-                    __typeof__(worker_start) *start,
+                    typeof(worker_start) *start,
                     struct thread_pool **ret_pool)
 {
     struct thread_pool *pool;

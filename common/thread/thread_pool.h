@@ -10,7 +10,6 @@
  * submitting and posting cannot fail. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

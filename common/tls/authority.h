@@ -6,7 +6,6 @@
  * is an agreed time, which that clock then follows. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 /* What identifies a certificate, and when it ends. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

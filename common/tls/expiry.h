@@ -1,7 +1,6 @@
 /* When a program's certificates expire, for status and metrics. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -7,7 +7,6 @@
  * have the name IDENTITY_HOST, which TLS verifies instead of the address. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

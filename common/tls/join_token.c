@@ -12,7 +12,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <openssl/crypto.h>
-#include <stdbool.h>
 #include <string.h>
 #include <time.h>
 

@@ -9,7 +9,6 @@
  *   -EBADMSG     This end or the other has received a damaged record. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -2,7 +2,6 @@
  * "client/laptop/1f0c55a2e5d3b780". */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

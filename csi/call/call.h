@@ -15,8 +15,6 @@
  *   -EHOSTUNREACH  UNAVAILABLE */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "common/memory/arena.h"
 

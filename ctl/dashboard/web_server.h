@@ -4,8 +4,6 @@
  * connections. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 struct web_server;

@@ -21,7 +21,6 @@
  * consecutive rounds, which chance cannot explain. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 /* Maps damage in objects to the affected files. Pure; not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

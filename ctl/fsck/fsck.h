@@ -1,7 +1,6 @@
 /* `gabion fsck`: consistency check of the cluster's metadata and data. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "cluster/map/cluster_map.h"

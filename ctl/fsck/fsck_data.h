@@ -5,7 +5,6 @@
  * moving between nodes. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "cli/output/json.h"

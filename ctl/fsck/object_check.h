@@ -7,7 +7,6 @@
  * reads one stripe at a time, all blocks in parallel. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

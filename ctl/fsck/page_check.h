@@ -1,7 +1,6 @@
 /* Checks a page of objects, several at the same time. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
  * (storaged/meta/jobs/replica_compare.h). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -2,8 +2,6 @@
  * to them: U3 of storaged/meta/usage/rows/usage_shares.h. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/map/cluster_map.h"
 #include "common/rpc/rpc_client.h"
 

@@ -8,7 +8,6 @@
  * All functions describe their errors in `msg`. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -1,7 +1,6 @@
 /* The directories of a host's nodes, as a command line lists them. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 

@@ -1,8 +1,6 @@
 /* Where a directory of this machine is stored. Strings are in the arena. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/memory/arena.h"
 
 struct host_mount {

@@ -1,7 +1,6 @@
 /* The systemd services of a host's nodes: instances of gabion-storaged@. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

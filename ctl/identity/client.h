@@ -1,7 +1,6 @@
 /* `gabion client`: managing the clients that may mount the filesystem. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "cli/output/json.h"

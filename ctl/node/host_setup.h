@@ -3,7 +3,6 @@
  * their errors in `msg`. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

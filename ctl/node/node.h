@@ -1,7 +1,6 @@
 /* `gabion node`: changing the cluster's membership. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

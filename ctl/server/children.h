@@ -3,7 +3,6 @@
  * with one thread, which may be pid 1. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

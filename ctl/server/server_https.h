@@ -1,7 +1,6 @@
 /* Notices that the HTTPS certificate of `gabion server` has been renewed. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct server_https {

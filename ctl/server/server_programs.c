@@ -180,9 +180,9 @@ struct child server_programs_notifier(struct server_disks *disks)
 
 /* ------------------------------------------------------------------- tools */
 
-static _Noreturn void exec_tool(const char *const *words,
-                                int output,
-                                int errors)
+[[noreturn]] static void exec_tool(const char *const *words,
+                                   int output,
+                                   int errors)
 {
     struct command command = { 0 };
 

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <ftw.h>
 #include <inttypes.h>
-#include <stdalign.h>
 #include <string.h>
 #include <sys/inotify.h>
 #include <unistd.h>

@@ -36,7 +36,9 @@ int subprocess_next_signal(int signals)
 
 /* The child leaves the terminal's session, so that ^C reaches only the parent,
  * which stops the children in order. */
-static _Noreturn void enter(const struct child *child, pid_t parent, int output)
+[[noreturn]] static void enter(const struct child *child,
+                               pid_t parent,
+                               int output)
 {
     sigset_t none;
     int status = EXIT_FAILURE;

@@ -13,7 +13,6 @@
  *   an outdated disk:                RETIRE, UNMARK, COPY */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum takeover_presence {

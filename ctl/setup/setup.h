@@ -2,7 +2,6 @@
  * Nothing is installed or written before a trial mount has succeeded. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "common/err.h"

@@ -3,8 +3,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/map/cluster_map.h"
 #include "common/memory/arena.h"
 #include "common/tls/identity.h"

@@ -1,8 +1,6 @@
 /* The trial mount, which uses mount(8) as the machine will at boot. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 /* Mount `source` on a temporary directory, examine its root, and unmount it.

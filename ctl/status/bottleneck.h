@@ -1,8 +1,6 @@
 /* The hint that one disk limits the capacity of the cluster. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/map/cluster_space.h"
 #include "common/err.h"
 

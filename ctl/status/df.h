@@ -1,7 +1,6 @@
 /* `gabion df`: the space that files use and that is still available to them. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "cluster/map/cluster_map.h"

@@ -1,7 +1,6 @@
 /* The state of each node, for `gabion node list` and `gabion status`. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "ctl/status/status.h"

@@ -4,7 +4,6 @@
  * node. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "cluster/map/cluster_map.h"

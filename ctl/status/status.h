@@ -1,7 +1,6 @@
 /* `gabion status`: the state that the nodes of a cluster report. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -1,7 +1,6 @@
 /* `gabion top`: what the cluster is doing now. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "cluster/map/cluster_map.h"

@@ -1,8 +1,6 @@
 /* The words by which a command line names nodes. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
 

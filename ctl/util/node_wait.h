@@ -3,7 +3,6 @@
  * was added but never set up, for which `gabion repair` must not wait. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Wait until the cluster map has a live data directory for the `n` nodes from

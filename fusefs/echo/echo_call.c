@@ -96,7 +96,7 @@ static int copy_in_child(void *path)
  * end with the child, so that they keep no other filesystem in use. */
 static int copy_mount_as_user(char *path)
 {
-    _Alignas(16) char stack[CLONE_STACK_SIZE];
+    alignas(16) char stack[CLONE_STACK_SIZE];
     pid_t child =
         clone(copy_in_child, stack + sizeof stack,
               CLONE_FILES | CLONE_NEWUSER | CLONE_NEWNS | SIGCHLD, path);
@@ -255,7 +255,7 @@ static bool is_one_name(const char *name)
     return strchr(name, '/') == NULL && strcmp(name, "..") != 0;
 }
 
-_Noreturn void echo_call_run(void)
+[[noreturn]] void echo_call_run(void)
 {
     struct caller caller = { .lacks_namespaces = false };
     struct echo_call call;

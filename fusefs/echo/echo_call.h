@@ -48,4 +48,4 @@ struct echo_call {
 };
 
 /* The main function of the process. */
-_Noreturn void echo_call_run(void);
+[[noreturn]] void echo_call_run(void);

@@ -282,7 +282,7 @@ void crash_prepare_load(struct mount *mount)
 }
 
 /* Only an error that may not pass counts as this process's fault. */
-_Noreturn void crash_leave_to_next(int rc, const struct errmsg *msg)
+[[noreturn]] void crash_leave_to_next(int rc, const struct errmsg *msg)
 {
     log_error("cannot continue the mount error=\"%s\"", msg->text);
     if (rc == -ESTALE || rc == -ENOMEM || rc == -EAGAIN || rc == -EMFILE ||

@@ -162,7 +162,7 @@ static void await_next_step(const struct mount *mount)
     }
 }
 
-static _Noreturn void give_up(struct mount *mount, const struct errmsg *msg)
+[[noreturn]] static void give_up(struct mount *mount, const struct errmsg *msg)
 {
     daemon_failed(mount->daemon, DAEMON_EXIT_MOUNT, msg->text);
     _exit(DAEMON_EXIT_MOUNT);

@@ -231,7 +231,7 @@ static int commit(struct upgrade *upgrade)
     return rc;
 }
 
-static _Noreturn void hand_over(struct upgrade *upgrade, fuse_req_t req)
+[[noreturn]] static void hand_over(struct upgrade *upgrade, fuse_req_t req)
 {
     struct mount *mount = upgrade->mount;
     struct errmsg text;

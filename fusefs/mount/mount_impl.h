@@ -162,7 +162,7 @@ void crash_stop_if_unmounted(const struct mount *mount);
 void crash_refuse_requests(struct mount *mount, int64_t duration_ms);
 
 /* Crash too, because the mount and its changes would end with an exit. */
-_Noreturn void crash_leave_to_next(int rc, const struct errmsg *msg);
+[[noreturn]] void crash_leave_to_next(int rc, const struct errmsg *msg);
 
 /* Complete `saved` for ops_load(). */
 void crash_prepare_load(struct mount *mount);

@@ -37,7 +37,7 @@
 
 /* `client` is NULL if it has not taken over the changes of a crashed one. With
  * this exit code, `respawn` starts no successor. */
-static _Noreturn void abandon(struct mount *mount, struct client *client)
+[[noreturn]] static void abandon(struct mount *mount, struct client *client)
 {
     (void)pthread_mutex_lock(&mount->lock); /* against a second caller */
     if (client != NULL) {

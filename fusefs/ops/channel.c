@@ -53,16 +53,16 @@ struct prune_message {
 static atomic_uint n_pruning TRANSIENT;
 
 /* A libfuse thread serves each request before it reads the next. */
-static _Thread_local bool must_kill_suidgid;
-static _Thread_local struct {
+static thread_local bool must_kill_suidgid;
+static thread_local struct {
     uint64_t unique; /* 0: it has its reply, or needs none */
     uint32_t opcode;
     int64_t begin_ns; /* clock_mono_ns() */
 } serving;
 
-_Static_assert(INFLIGHT_LOCK_WAIT_SIZE ==
-                   sizeof(struct fuse_in_header) + sizeof(struct fuse_lk_in),
-               "a SETLKW fits");
+static_assert(INFLIGHT_LOCK_WAIT_SIZE ==
+                  sizeof(struct fuse_in_header) + sizeof(struct fuse_lk_in),
+              "a SETLKW fits");
 
 /* By opcode. */
 static const char *const names[] = {

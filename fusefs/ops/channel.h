@@ -11,7 +11,6 @@
  * go to fusefs/ops/inflight.h instead of libfuse. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 #include <sys/uio.h>

@@ -2,7 +2,6 @@
  * cleaning up after its death. */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "common/err.h"

@@ -14,7 +14,6 @@
  * The state belongs to the process. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 

@@ -70,7 +70,7 @@ static struct {
 } echo REBUILT = { .lock = PTHREAD_MUTEX_INITIALIZER };
 
 /* The request that this thread has turned into a GETATTR. */
-static _Thread_local struct {
+static thread_local struct {
     uint64_t unique;
     uint32_t opcode;
 } deferred;

@@ -43,7 +43,7 @@ struct inflight {
 
 /* The request that this thread has added and not yet entered. Only this thread
  * can reply to it until then. */
-static _Thread_local struct entry *added;
+static thread_local struct entry *added;
 
 /* ------------------------------------------------------------------ entries */
 

@@ -18,7 +18,6 @@
  * Thread-safe. A NULL table is allowed everywhere and tracks nothing. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

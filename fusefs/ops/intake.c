@@ -85,7 +85,7 @@ struct intake {
     uint64_t swept REBUILT;    /* all up to this are noted, or never come */
 };
 
-static _Thread_local struct reader self;
+static thread_local struct reader self;
 
 static void unlist(void *context)
 {

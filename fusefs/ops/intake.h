@@ -7,7 +7,6 @@
  * SIGUSR1 must interrupt read(2). Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "client/ledger/ledger.h"

@@ -30,7 +30,7 @@
 /* ---------------------------------------------------------------- requests */
 
 /* The request that the thread serves, for ops_is_interrupted(). */
-static _Thread_local struct {
+static thread_local struct {
     struct inflight *inflight; /* borrowed; NULL: no request */
     const void *req;           /* only compared: it may have been freed */
     bool is_lock_wait;

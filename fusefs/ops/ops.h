@@ -6,7 +6,6 @@
  * callback on another thread. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <fuse_lowlevel.h>
@@ -162,7 +161,7 @@ void ops_forget_ino(struct client *client, uint64_t ino, uint64_t n);
 void ops_syncfs(fuse_req_t req);
 
 /* The members of ops_table, each with the type that libfuse gives it. */
-#define OPS_TYPE(member) __typeof__(*ops_table.member)
+#define OPS_TYPE(member) typeof(*ops_table.member)
 
 /* ops_name.c */
 OPS_TYPE(lookup) ops_lookup;

@@ -8,15 +8,15 @@
 
 #include "client/api/fs_outage.h"
 
-_Static_assert(FS_SET_MODE == FUSE_SET_ATTR_MODE &&
-                   FS_SET_UID == FUSE_SET_ATTR_UID &&
-                   FS_SET_GID == FUSE_SET_ATTR_GID &&
-                   FS_SET_SIZE == FUSE_SET_ATTR_SIZE &&
-                   FS_SET_ATIME == FUSE_SET_ATTR_ATIME &&
-                   FS_SET_MTIME == FUSE_SET_ATTR_MTIME &&
-                   FS_SET_ATIME_NOW == FUSE_SET_ATTR_ATIME_NOW &&
-                   FS_SET_MTIME_NOW == FUSE_SET_ATTR_MTIME_NOW,
-               "fs_setattr.valid has the bits of FUSE");
+static_assert(FS_SET_MODE == FUSE_SET_ATTR_MODE &&
+                  FS_SET_UID == FUSE_SET_ATTR_UID &&
+                  FS_SET_GID == FUSE_SET_ATTR_GID &&
+                  FS_SET_SIZE == FUSE_SET_ATTR_SIZE &&
+                  FS_SET_ATIME == FUSE_SET_ATTR_ATIME &&
+                  FS_SET_MTIME == FUSE_SET_ATTR_MTIME &&
+                  FS_SET_ATIME_NOW == FUSE_SET_ATTR_ATIME_NOW &&
+                  FS_SET_MTIME_NOW == FUSE_SET_ATTR_MTIME_NOW,
+              "fs_setattr.valid has the bits of FUSE");
 
 /* An fs_attr_cb. */
 static void reply_attr(void *req, int rc, const struct fs_attr *attr)

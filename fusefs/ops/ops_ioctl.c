@@ -11,11 +11,11 @@
 #include "client/api/fs_cache.h"
 #include "client/api/fs_snapshot.h"
 
-_Static_assert(FILE_FLAG_IMMUTABLE == FS_IMMUTABLE_FL &&
-                   FILE_FLAG_APPEND == FS_APPEND_FL &&
-                   FILE_FLAG_NODUMP == FS_NODUMP_FL &&
-                   FILE_FLAG_NOATIME == FS_NOATIME_FL,
-               "the flags have the values of Linux");
+static_assert(FILE_FLAG_IMMUTABLE == FS_IMMUTABLE_FL &&
+                  FILE_FLAG_APPEND == FS_APPEND_FL &&
+                  FILE_FLAG_NODUMP == FS_NODUMP_FL &&
+                  FILE_FLAG_NOATIME == FS_NOATIME_FL,
+              "the flags have the values of Linux");
 
 /* On ext4 these have no effect, or concern only its layout on the disk. They
  * are dropped, so that an archive from there can be unpacked. */

@@ -7,7 +7,6 @@
  * the overlay has no O_TMPFILE itself. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

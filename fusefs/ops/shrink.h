@@ -24,4 +24,4 @@
 fs_size_lowerer shrink_kernel_size;
 
 /* The main function of the child. */
-_Noreturn void shrink_run(void);
+[[noreturn]] void shrink_run(void);

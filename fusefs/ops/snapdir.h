@@ -13,7 +13,6 @@
  * Both depend on what /proc shows of the calling thread. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* `thread` waits for the lookup of `name`, which has no real entry in the

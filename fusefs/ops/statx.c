@@ -16,7 +16,7 @@ struct statx_reply {
     struct statx stat;
 };
 
-_Static_assert(sizeof(struct statx_reply) == 288, "as the kernel expects");
+static_assert(sizeof(struct statx_reply) == 288, "as the kernel expects");
 
 static struct statx_timestamp encode_time(struct timespec time)
 {

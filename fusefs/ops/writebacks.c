@@ -108,7 +108,7 @@ struct writebacks {
     bool is_stopping TRANSIENT;      /* no probe may begin */
 };
 
-static _Thread_local struct call added;
+static thread_local struct call added;
 
 bool writebacks_are_late(uint32_t minor)
 {

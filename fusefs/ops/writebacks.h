@@ -9,7 +9,6 @@
  * Thread-safe. A NULL table is allowed everywhere and orders nothing. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

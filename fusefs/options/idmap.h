@@ -3,8 +3,6 @@
  * where /proc identifies the callers (fusefs/ops/caller.h). */
 #pragma once
 
-#include <stdbool.h>
-
 struct options;
 
 bool idmap_is_wanted(const struct options *options);

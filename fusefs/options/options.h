@@ -8,7 +8,6 @@
  * taken from the section [client] of a configuration file. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

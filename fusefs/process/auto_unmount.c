@@ -43,7 +43,7 @@ void auto_unmount_watch(const struct mountpoint_line *mount)
 
 /* After a normal unmount, another mount may have the same path and numbers. But
  * that one is not dead. */
-_Noreturn void auto_unmount_run(void)
+[[noreturn]] void auto_unmount_run(void)
 {
     struct mountpoint_line mount;
     char unused;

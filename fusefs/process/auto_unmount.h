@@ -22,4 +22,4 @@ MUST_CHECK int auto_unmount_start(struct errmsg *msg);
 void auto_unmount_watch(const struct mountpoint_line *mount);
 
 /* The main function of the process. */
-_Noreturn void auto_unmount_run(void);
+[[noreturn]] void auto_unmount_run(void);

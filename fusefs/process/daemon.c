@@ -43,7 +43,7 @@ static void forward_signals(int report_fd, pid_t child)
     }
 }
 
-static _Noreturn void wait_for_report(int fd, pid_t child)
+[[noreturn]] static void wait_for_report(int fd, pid_t child)
 {
     char report[REPORT_MAX];
     ssize_t length;

@@ -6,8 +6,6 @@
  * one byte, then a message. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 #include "client/ledger/handover_marks.h"

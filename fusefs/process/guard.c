@@ -9,7 +9,6 @@
 #include <linux/fuse.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -200,7 +199,7 @@ static void fail_requests(int device, int status_fd)
     free(request);
 }
 
-_Noreturn void guard_run(void)
+[[noreturn]] void guard_run(void)
 {
     const struct timespec period = { .tv_sec = POLL_S };
     struct pollfd parent = { .fd = STDERR_FILENO };

@@ -9,7 +9,6 @@
  * container, the guard fails the requests until the client has ended. */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "common/config/mountpoint_line.h"
@@ -38,4 +37,4 @@ void guard_stop(pid_t guard);
 bool guard_is_dying(int status_fd);
 
 /* The main function of the guard. */
-_Noreturn void guard_run(void);
+[[noreturn]] void guard_run(void);

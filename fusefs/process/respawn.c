@@ -33,7 +33,7 @@
 /* An announcement has the descriptors up to the ledger, then the program. */
 #define N_KEPT (SUCCESSION_LEDGER + 1)
 
-_Static_assert(N_KEPT < COMPANION_FDS_MAX, "an announcement is one message");
+static_assert(N_KEPT < COMPANION_FDS_MAX, "an announcement is one message");
 
 struct parent {
     struct succession *succession; /* borrowed; NULL: it only waits */
@@ -182,7 +182,7 @@ static void wait_for_client(struct parent *parent)
     }
 }
 
-static _Noreturn void exit_like_client(const struct parent *parent)
+[[noreturn]] static void exit_like_client(const struct parent *parent)
 {
     _exit(WIFEXITED(parent->status) ? WEXITSTATUS(parent->status)
                                     : DAEMON_EXIT_MOUNT);
@@ -190,7 +190,7 @@ static _Noreturn void exit_like_client(const struct parent *parent)
 
 /* The child's program comes first, because the libraries of this one may have
  * been removed. */
-_Noreturn void respawn_become_waiter(int socket, pid_t child)
+[[noreturn]] void respawn_become_waiter(int socket, pid_t child)
 {
     char program[32];
 
@@ -202,7 +202,7 @@ _Noreturn void respawn_become_waiter(int socket, pid_t child)
     _exit(DAEMON_EXIT_MOUNT);
 }
 
-_Noreturn void respawn_run_waiter(void)
+[[noreturn]] void respawn_run_waiter(void)
 {
     struct parent parent = { .socket = STDIN_FILENO };
 
@@ -227,7 +227,7 @@ static int start_successor(struct parent *parent, unsigned n_failures)
         &parent->client);
 }
 
-static _Noreturn void supervise(struct parent *parent)
+[[noreturn]] static void supervise(struct parent *parent)
 {
     int64_t pause_ms = PAUSE_MS_MIN;
     unsigned n_failures = 0;

@@ -28,7 +28,7 @@ MUST_CHECK int respawn_announce(const struct succession *succession, pid_t pid);
 
 /* Replace this process by a parent without `respawn`. `child` has been
  * announced on the other end of `socket`. */
-_Noreturn void respawn_become_waiter(int socket, pid_t child);
+[[noreturn]] void respawn_become_waiter(int socket, pid_t child);
 
 /* The main function of that parent. */
-_Noreturn void respawn_run_waiter(void);
+[[noreturn]] void respawn_run_waiter(void);

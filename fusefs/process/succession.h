@@ -3,7 +3,6 @@
  * first process, after one that lists the descriptors which it inherits. */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "client/ledger/handover_marks.h"

@@ -11,8 +11,6 @@
  * One thread must make all calls, with SIGURG blocked. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 #include "client/ledger/handover_marks.h"

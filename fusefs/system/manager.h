@@ -1,7 +1,6 @@
 /* The system's service manager, systemd. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -164,7 +164,7 @@ static bool is_mounted(const char *path)
 }
 
 /* Exit with 0 if the mount is dead. The kernel never caches statfs(2). */
-static _Noreturn void probe(const char *path)
+[[noreturn]] static void probe(const char *path)
 {
     const struct sigaction action = { .sa_handler = SIG_DFL };
     struct statfs unused;

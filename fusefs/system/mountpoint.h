@@ -1,7 +1,6 @@
 /* Validation of the mount point, and lookup of the mount and its device. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <libmount.h>
-#include <stdbool.h>
 
 #include "common/config/mountpoint_line.h"
 #include "fusefs/system/manager.h"

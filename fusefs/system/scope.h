@@ -11,8 +11,6 @@
  * starts as gabion-fusefs. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 /* Move this process, if it is such a client. Call before any other process is

@@ -8,7 +8,6 @@
  * All functions may return S3_ACCESS_DENIED. decision.h has the rules. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/protocol/request.h"

@@ -2,8 +2,6 @@
  * permission in an ACL. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "gateway/protocol/operation.h"
 
 /* The values are stored: see Grant in gateway/store/annotation.proto. */

@@ -5,7 +5,6 @@
  * evaluation would not honour, so no part of a stored policy is ignored. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/err.h"

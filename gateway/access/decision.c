@@ -153,7 +153,7 @@ static const struct bucket_policy *identity_policy(struct s3_request *request,
     const char *text = request->user->policies[index];
     const struct bucket_policy **policy = &request->identity_policies[index];
 
-    _Static_assert(N_USER_POLICIES == 3, "the size of identity_policies");
+    static_assert(N_USER_POLICIES == 3, "the size of identity_policies");
     if (*policy == NULL || (*policy)->text != text) {
         *policy = bucket_policy_parse_identity(request->arena, text, NULL);
     }

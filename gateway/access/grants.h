@@ -2,7 +2,6 @@
  * Users are still names here; s3_acl.h turns them into a stored ACL. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "gateway/access/action.h"

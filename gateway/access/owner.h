@@ -10,7 +10,6 @@
  *   that is USER_NOBODY, which unrelated users share by default. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/protocol/request.h"

@@ -1,7 +1,6 @@
 /* The conditions of a bucket policy, as in the IAM policy language. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/err.h"

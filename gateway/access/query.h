@@ -3,7 +3,6 @@
  * question's details. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "gateway/protocol/request.h"

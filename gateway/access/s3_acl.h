@@ -1,7 +1,6 @@
 /* The stored ACL of a bucket or an object. */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "gateway/access/grants.h"

@@ -1,8 +1,6 @@
 /* The buckets of other users that ListBuckets shows. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "gateway/protocol/request.h"
 #include "gateway/store/bucket.h"
 

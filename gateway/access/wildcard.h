@@ -3,7 +3,6 @@
  * at most. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Zero-initialized: an exact comparison. */

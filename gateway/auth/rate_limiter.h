@@ -8,7 +8,6 @@
  * clock, and does the waiting. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -2,7 +2,6 @@
  * of parts combine into that of a multipart object. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

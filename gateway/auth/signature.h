@@ -5,7 +5,6 @@
  * has the signature compared. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/crypto/digest.h"

@@ -10,8 +10,6 @@
  * map, and gets the parent's present rights or none. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/crypto/access_key.h"
 #include "common/memory/arena.h"
 #include "proto/cluster.pb-c.h"

@@ -1,6 +1,5 @@
 #include "gateway/bucket/bucket_name.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #define DIGITS "0123456789"

@@ -8,7 +8,6 @@
  * items than the limit, or none. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

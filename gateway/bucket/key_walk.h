@@ -10,7 +10,6 @@
  * keys exceed KEY_WALK_SIZE_MAX. A walk is used by one thread at a time. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 /* The description of an object or a version in a listing. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/bucket/page.h"

@@ -6,7 +6,6 @@
  * form one common prefix. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,8 +1,6 @@
 /* The notification rules of a bucket: their XML, and what they select. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/annotation.pb-c.h"
 
 #include "gateway/protocol/request.h"

@@ -2,7 +2,6 @@
  * the Amazon S3 User Guide, and its form in a queue. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/memory/arena.h"

@@ -2,7 +2,6 @@
  * the gateway's configuration file. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

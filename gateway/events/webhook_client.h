@@ -2,8 +2,6 @@
  * thread uses it at a time. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "common/thread/worker.h"
 

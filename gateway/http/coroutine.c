@@ -29,7 +29,7 @@ struct coroutine {
 
 /* The coroutine that this thread enters, because makecontext(3) cannot portably
  * pass a pointer. */
-static _Thread_local struct coroutine *entering;
+static thread_local struct coroutine *entering;
 
 #ifdef __SANITIZE_THREAD__
 #include <sanitizer/tsan_interface.h>

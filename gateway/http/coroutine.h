@@ -4,8 +4,6 @@
  * called on the same thread. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 struct coroutine;

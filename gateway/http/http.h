@@ -9,7 +9,6 @@
  * All strings of a request are valid until its handler returns. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>

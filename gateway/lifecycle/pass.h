@@ -7,7 +7,6 @@
  * and no lock is bypassed. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/thread/worker.h"

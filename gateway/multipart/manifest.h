@@ -1,7 +1,6 @@
 /* The list of parts in the body of CompleteMultipartUpload. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

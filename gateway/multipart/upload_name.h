@@ -7,7 +7,6 @@
 #pragma once
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define UPLOAD_ID_SIZE       16u

@@ -1,7 +1,6 @@
 /* The source of CopyObject and UploadPartCopy. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/object/range.h"

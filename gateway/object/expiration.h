@@ -2,7 +2,6 @@
  * its storage class. gateway/lifecycle/ carries that out. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/store/object.h"

@@ -2,8 +2,6 @@
  * describe an object. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "gateway/protocol/xml_writer.h"
 #include "gateway/store/put.h"
 

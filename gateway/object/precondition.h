@@ -1,8 +1,6 @@
 /* Conditions on reading an object (RFC 9110, section 13). Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "gateway/store/object.h"
 
 /* Test If-Match, If-Unmodified-Since, If-None-Match and If-Modified-Since. The

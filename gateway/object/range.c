@@ -1,6 +1,5 @@
 #include "gateway/object/range.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>

@@ -1,7 +1,6 @@
 /* The date formats of the S3 protocol. Times count from the epoch, in UTC. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/memory/arena.h"

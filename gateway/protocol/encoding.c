@@ -1,6 +1,7 @@
 #include "gateway/protocol/encoding.h"
 
 #include <ctype.h>
+#include <stdckdint.h>
 #include <string.h>
 
 #include "common/encoding.h"
@@ -50,10 +51,8 @@ bool decimal_parse(const char *text, uint64_t max, uint64_t *ret_number)
     uint64_t number = 0;
 
     do {
-        if (!isdigit((unsigned char)*text) ||
-            __builtin_mul_overflow(number, 10u, &number) ||
-            __builtin_add_overflow(number, (unsigned)(*text - '0'), &number) ||
-            number > max) {
+        if (!isdigit((unsigned char)*text) || ckd_mul(&number, number, 10u) ||
+            ckd_add(&number, number, (unsigned)(*text - '0')) || number > max) {
             return false;
         }
     } while (*++text != '\0');

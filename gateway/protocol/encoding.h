@@ -2,7 +2,6 @@
  * numbers. See common/encoding.h for hexadecimal and base64. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 /* IP addresses and networks in text. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct network {

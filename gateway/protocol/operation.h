@@ -1,8 +1,6 @@
 /* The operations that the gateway implements, named as in the S3 API. */
 #pragma once
 
-#include <stdbool.h>
-
 enum s3_operation {
     S3_OP_UNKNOWN,   /* the request was refused before it was routed */
     S3_OP_PREFLIGHT, /* OPTIONS on a bucket or an object, for CORS */

@@ -6,7 +6,6 @@
  * something for the whole request releases it with arena_defer(). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

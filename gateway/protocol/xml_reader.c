@@ -1,7 +1,6 @@
 #include "gateway/protocol/xml_reader.h"
 
 #include <expat.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "gateway/http/text.h"

@@ -4,7 +4,6 @@
  * document type declaration is refused, so there are no entities to expand. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/memory/arena.h"

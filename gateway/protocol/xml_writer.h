@@ -10,7 +10,6 @@
  * Values are escaped. Names are not, and are borrowed until they are closed. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/http/text.h"

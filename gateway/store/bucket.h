@@ -1,7 +1,6 @@
 /* Buckets and their settings. See gateway/store/store.h for the layout. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/protocol/request.h"

@@ -6,7 +6,6 @@
 #pragma once
 
 #include <errno.h>
-#include <stdbool.h>
 
 #include "gateway/store/condition.h"
 #include "gateway/store/object.h"

@@ -1,7 +1,6 @@
 /* Conditions on changes of an object (RFC 9110, section 13). Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/store/object.h"

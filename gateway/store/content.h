@@ -1,7 +1,6 @@
 /* The digests and parts of an object, as its annotation records them. Pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/auth/s3_checksum.h"

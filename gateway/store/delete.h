@@ -1,7 +1,6 @@
 /* Deletion of objects and versions. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "gateway/store/condition.h"

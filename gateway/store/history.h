@@ -17,7 +17,6 @@
  * files first and the history afterwards. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/store/object.h"

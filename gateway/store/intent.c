@@ -21,8 +21,8 @@
 #define UNIQUE_MASK   0xffffffu
 #define TAIL_LENGTH   (1 + 2 * NUMBER_DIGITS + 6)
 
-_Static_assert(HISTORY_NAME_PIECE + NUMBER_DIGITS + TAIL_LENGTH <= NAME_MAX,
-               "the tail fits the longest name of an entry");
+static_assert(HISTORY_NAME_PIECE + NUMBER_DIGITS + TAIL_LENGTH <= NAME_MAX,
+              "the tail fits the longest name of an entry");
 
 static Gabion__S3__EventType type_of(enum s3_operation operation)
 {

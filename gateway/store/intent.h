@@ -8,7 +8,6 @@
  * gateway leaves it until the bucket is deleted. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/store/bucket.h"

@@ -1,7 +1,6 @@
 /* Keys as paths below the directory of a bucket. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/protocol/request.h"

@@ -7,7 +7,6 @@
  * content version. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/auth/s3_checksum.h"

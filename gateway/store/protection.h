@@ -8,8 +8,6 @@
  *   neither              as the S3 ACL implies      0755 */
 #pragma once
 
-#include <stdbool.h>
-
 #include "gateway/protocol/request.h"
 #include "gateway/store/annotation.h"
 

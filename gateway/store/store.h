@@ -14,7 +14,6 @@
  * return any error of s3_fail_errno(). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -5,7 +5,6 @@
  * but never supply or locate one. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -70,7 +70,7 @@ bundle() {
     cp "$top/packaging/archive/notices.txt" "$licenses/README"
     add_notices "$1" "$2" "$1/usr/share/javascript/dygraphs/dygraph.min.js"
     copy_libraries "$1" "$2" "$dir" "${programs[@]}"
-    "$3-linux-gnu-gcc" --sysroot="$1" -O2 -s -shared -fPIC -o "$compat" "$top/packaging/archive/glibc_compat.c"
+    clang-22 --target="$3-linux-gnu" --sysroot="$1" -O2 -s -shared -fPIC -o "$compat" "$top/packaging/archive/glibc_compat.c"
     for file in "${programs[@]}" "$dir"/*; do
         lower_glibc "$file" "$compat"
     done

@@ -1,7 +1,6 @@
 #include "storaged/access/access.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <sys/param.h>
 
 #include "cluster/map/cluster_admins.h"

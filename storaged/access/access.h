@@ -2,8 +2,6 @@
  * calls and changes made by administrators are logged as "audit ...". */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "common/log.h"
 #include "common/rpc/rpc_server.h"

@@ -6,8 +6,6 @@
  * (legacy_hold.h). */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "storaged/backup/backup.h"
 

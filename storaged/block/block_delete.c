@@ -48,7 +48,7 @@ static uint32_t encode(struct block_store *store,
     return length;
 }
 
-_Static_assert(OBJECT_ID_SIZE == RECORD_REMOVAL_SIZE, "entries of one size");
+static_assert(OBJECT_ID_SIZE == RECORD_REMOVAL_SIZE, "entries of one size");
 
 /* Errors: -ENOENT there is nothing to log; those of block_store_append() */
 static int append(struct block_store *store,

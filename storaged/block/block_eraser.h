@@ -11,7 +11,6 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "common/err.h"
 #include "common/thread/worker.h"

@@ -17,7 +17,6 @@
  * in the same process: that would drop its POSIX locks. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

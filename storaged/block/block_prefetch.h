@@ -4,7 +4,6 @@
  * release has interleaved. The scan of a scattered file needs them too. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "storaged/block/block_store.h"

@@ -1,6 +1,5 @@
 #include "storaged/block/block_presence.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "common/object/stripe.h"

@@ -3,7 +3,6 @@
  * falls back to block_store_get(). Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -24,7 +24,6 @@
  * All functions are thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

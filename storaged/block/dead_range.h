@@ -9,7 +9,6 @@
  * These functions keep no state. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -9,7 +9,6 @@
  * Thread-safe. Times are those of clock_mono_ms(). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define DELETION_WINDOW_MS 2000

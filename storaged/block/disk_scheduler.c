@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <sys/param.h>
 
 #include "common/thread/lock_guard.h"

@@ -3,8 +3,6 @@
  * the data directory. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "storaged/block/index_stamp.h"
 
 #define INDEX_PLACE_NAME  "index.db"

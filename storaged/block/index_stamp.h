@@ -9,8 +9,6 @@
  * older one may have missed deletions whose records are gone. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 /* In the directory of the store. */

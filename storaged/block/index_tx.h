@@ -9,7 +9,6 @@
  * commit needs `erases_first`. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
  * Does no I/O. Not thread-safe: the lock of the segment set guards it. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/object_id.h"

@@ -12,8 +12,6 @@
  * been rolled back. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 struct block_store;

@@ -9,7 +9,6 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "common/err.h"
 #include "storaged/block/block_index.h"

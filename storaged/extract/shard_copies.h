@@ -9,7 +9,6 @@
  * coordinating shard decided. For one thread at a time. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

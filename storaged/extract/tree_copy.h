@@ -6,7 +6,6 @@
  * to lost+found, named by their inode numbers. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <time.h>

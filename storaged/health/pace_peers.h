@@ -2,7 +2,6 @@
  * The calls block. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
  * must not explain that. These functions use no clock and do no I/O. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The figure of other nodes when none has reported one. */

@@ -6,7 +6,6 @@
  * supervisor. For the stored data this is a crash, which the node tolerates. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "storaged/health/data_watch.h"

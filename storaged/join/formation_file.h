@@ -3,7 +3,6 @@
  * ("founders"). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
  * the certificate authority. For one thread. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

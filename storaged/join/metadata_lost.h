@@ -7,8 +7,6 @@
  * replicas and find its blocks. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "storaged/state/superblock.h"
 

@@ -3,7 +3,6 @@
  * the meantime: it keeps its blocks, and its replicas get new ids. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -5,7 +5,6 @@
  * move a leader. On a sound network nothing is sent. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

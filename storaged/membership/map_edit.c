@@ -1,7 +1,6 @@
 #include "storaged/membership/map_edit.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>

@@ -2,7 +2,6 @@
  * increments the map's version. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -2,7 +2,6 @@
  * one step at a time (group_step.h), until it matches the cluster map. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

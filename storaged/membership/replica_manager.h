@@ -10,7 +10,6 @@
  * removal is permanent. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -1,7 +1,6 @@
 /* Sends one request to all replicas of a shard in parallel. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
  *     heir 2      0033 1111 2222 2222 */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

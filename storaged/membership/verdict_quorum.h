@@ -11,7 +11,6 @@
  * unreachable stays in the count. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,6 +1,5 @@
 #include "storaged/raft/raft_idle.h"
 
-#include <stdbool.h>
 #include <sys/param.h>
 
 /* Periods without activity after which a group is idle. */

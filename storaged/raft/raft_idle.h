@@ -15,7 +15,6 @@
  * All times are real time unless they are called group time. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

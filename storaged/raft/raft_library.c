@@ -4,7 +4,6 @@
 #include "storaged/raft/raft_library.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <raft.h>

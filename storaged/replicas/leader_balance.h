@@ -10,7 +10,6 @@
  *   that free space. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

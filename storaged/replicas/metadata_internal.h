@@ -3,7 +3,6 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "common/rpc/path/relay.h"
 #include "storaged/membership/link_view.h"

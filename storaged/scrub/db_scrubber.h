@@ -10,7 +10,6 @@
  * restart. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

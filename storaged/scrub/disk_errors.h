@@ -4,7 +4,6 @@
  * (sector_count.h). Times are in seconds since the epoch. Not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "storaged/block/block_store.h"

@@ -22,7 +22,6 @@
 #include "storaged/scrub/inventory.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

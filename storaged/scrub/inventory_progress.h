@@ -15,7 +15,6 @@
  * Not thread-safe. Times are in seconds since the epoch. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -1,7 +1,6 @@
 /* Queries the shards for the state ("verdict") of objects (JudgeObjects). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -14,7 +14,6 @@
  * accumulate, it begins a pass that is not spread over the period. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -14,7 +14,6 @@
 #include "storaged/sql/meta_replace.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>

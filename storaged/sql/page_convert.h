@@ -4,8 +4,6 @@
  * checksums prove nothing about a file that it may have written since. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 /* Make every page of the database `path`, which is not open, carry a valid

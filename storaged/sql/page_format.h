@@ -8,7 +8,6 @@
  *   4092  checksum    CRC32C of bytes 0..4091, XOR the page number */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

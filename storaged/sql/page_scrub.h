@@ -6,7 +6,6 @@
  * -ENOMEM and errors of open(2): the check was inconclusive. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

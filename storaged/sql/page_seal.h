@@ -15,7 +15,6 @@
  * nothing. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -13,7 +13,6 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #define PAGE_SHM_LOCKS 8

@@ -27,7 +27,6 @@
  * For one thread at a time. `path` is always that of the database. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

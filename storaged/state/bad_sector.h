@@ -12,7 +12,6 @@
  * the process must hold no POSIX lock on it. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

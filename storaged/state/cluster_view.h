@@ -1,7 +1,6 @@
 /* Callbacks that return a node's current view of its cluster. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

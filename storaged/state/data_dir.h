@@ -3,8 +3,6 @@
  * copies, are ignored. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 /* Check that this process has the permissions that a node needs on the

@@ -3,8 +3,6 @@
  * one thread. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 
 /* The name that the file has for a moment. */

@@ -32,7 +32,7 @@ struct header {
     uint32_t size;     /* little endian */
     uint32_t checksum; /* little endian */
 };
-_Static_assert(sizeof(struct header) == 16, "as in the file");
+static_assert(sizeof(struct header) == 16, "as in the file");
 
 static const char magic[MAGIC_SIZE + 1] = "GabionS";
 

@@ -6,7 +6,6 @@
  * it. A file may have only one writer at a time. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include <protobuf-c/protobuf-c.h>

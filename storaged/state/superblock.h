@@ -5,7 +5,6 @@
  * a node that kept its data from one that was given an empty disk. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

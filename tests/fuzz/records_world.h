@@ -2,7 +2,6 @@
  * mutated copies of it on the disk. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

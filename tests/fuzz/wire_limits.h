@@ -3,8 +3,6 @@
  * answers whether the message does. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/block.pb-c.h"
 #include "proto/cluster.pb-c.h"
 #include "proto/metadata.pb-c.h"

@@ -24,7 +24,7 @@ for file in "$dir"/conda/lib/pkgconfig/absl_*.pc; do
 done
 export CPPFLAGS="-isystem $dir/include" PKG_CONFIG_PATH=$dir/lib/pkgconfig LIBRARY_PATH=$dir/lib
 export LDFLAGS="-L$dir/lib -Wl,-rpath,$dir/lib:$dir/conda/lib -Wl,--disable-new-dtags"
-[ -e "$dir/build/build.ninja" ] || meson setup "$dir/build" "$top" --buildtype=plain -Dtests=true >/dev/null
+[ -e "$dir/build/build.ninja" ] || CC=$("$top/scripts/compiler") meson setup "$dir/build" "$top" --buildtype=plain -Dtests=true >/dev/null
 units=(rpc_grpc express rpc_stream)
 ninja -C "$dir/build" --quiet storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion "${units[@]/#/tests/unit/test_}"
 ldd "$dir/build/storaged/gabion-storaged" | grep -F "$dir/lib/libgrpc.so"

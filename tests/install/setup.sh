@@ -26,7 +26,8 @@ setup() {
 }
 
 mkdir "$work/bin"
-for program in cc meson ninja pkg-config protoc-c fusermount3 ps awk env grep id sed sort; do
+ln -s "$(command -v "$(env -u CC "$top/scripts/compiler")")" "$work/bin/cc"
+for program in meson ninja pkg-config protoc-c fusermount3 ps awk dirname env grep id sed sort; do
     ln -s "$(command -v $program)" "$work/bin/"
 done
 unset CC
@@ -54,3 +55,13 @@ set_version raft 0.22.1
 grep -q '^install .*recommends libfuse3-dev$' "$work/apt" || fail "apt was run with $(cat "$work/apt")"
 rm "$work/apt" "$work/fuse3.pc"
 setup build && [ ! -e "$work/apt" ] || fail "a libraft that apt has not installed is refused"
+
+echo "with a compiler that is too old"
+mv "$work/bin/cc" "$work"
+imitate cc "exec $work/cc -U__GNUC__ -U__clang_major__ -D__GNUC__=15 \"\$@\""
+! setup build && grep -q '^  compiler GCC >= 16' "$work/said" || fail "GCC 15 is accepted"
+grep -q '^install .*recommends clang-22$' "$work/apt" || fail "apt was run with $(cat "$work/apt")"
+ln -s "$work/cc" "$work/bin/clang-22"
+setup build && [ "$(PATH=$work/bin "$top/scripts/compiler")" = clang-22 ] || fail "Clang 22 is not used"
+! CC=cc PATH=$work/bin "$top/scripts/compiler" >"$work/said" 2>&1 && grep -q '^CC=cc is not' "$work/said" ||
+    fail "an old compiler in CC is not refused"

@@ -6,7 +6,6 @@
  * http_set_header, users_find_key and users_pace. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

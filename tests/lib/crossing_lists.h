@@ -1,7 +1,6 @@
 /* What `gabion fsck` fetches to compare shards, taken from their databases. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "ctl/fsck/crossings.h"

@@ -3,7 +3,6 @@
  * whole again; nobody is told. All on loopback; what fails ends the process. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cut_links;

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 /* False at first: servers then behave as those of release 0.4. */
 extern atomic_bool express_hook_is_on;

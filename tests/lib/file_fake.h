@@ -3,7 +3,6 @@
  * Thread-safe, unlike block_fake.h. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/object/block_io.h"

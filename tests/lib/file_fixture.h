@@ -2,7 +2,6 @@
  * file_fake.h, and short ways to use its files. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 /* The storage nodes of file_fake.h: blocks in memory. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/lib/file_fake.h"

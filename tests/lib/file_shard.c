@@ -273,27 +273,27 @@ static uint32_t shard_of(const struct file_meta *meta, uint64_t ino)
 }
 
 /* The session of a fake mount is the mount itself. */
-__typeof__(session_number) __wrap_session_number;
+typeof(session_number) __wrap_session_number;
 uint64_t __wrap_session_number(struct session *session)
 {
     return ((struct fake_mount *)session)->session;
 }
 
-__typeof__(session_alive_until) __wrap_session_alive_until;
+typeof(session_alive_until) __wrap_session_alive_until;
 int64_t __wrap_session_alive_until(struct session *session)
 {
     (void)session;
     return INT64_MAX;
 }
 
-__typeof__(session_last_deferred) __wrap_session_last_deferred;
+typeof(session_last_deferred) __wrap_session_last_deferred;
 uint64_t __wrap_session_last_deferred(struct session *session)
 {
     return __atomic_load_n(&((struct fake_mount *)session)->fake->now,
                            __ATOMIC_SEQ_CST);
 }
 
-__typeof__(session_message_limit) __wrap_session_message_limit;
+typeof(session_message_limit) __wrap_session_message_limit;
 uint64_t __wrap_session_message_limit(struct session *session,
                                       uint64_t ino,
                                       uint64_t first,
@@ -305,7 +305,7 @@ uint64_t __wrap_session_message_limit(struct session *session,
     return first + FAKE_MESSAGE_NAMES - 1;
 }
 
-__typeof__(session_awaiting) __wrap_session_awaiting;
+typeof(session_awaiting) __wrap_session_awaiting;
 uint64_t __wrap_session_awaiting(struct session *session,
                                  uint64_t ino,
                                  uint64_t version)
@@ -316,7 +316,7 @@ uint64_t __wrap_session_awaiting(struct session *session,
     return 0;
 }
 
-__typeof__(session_last_deferred_on) __wrap_session_last_deferred_on;
+typeof(session_last_deferred_on) __wrap_session_last_deferred_on;
 uint64_t __wrap_session_last_deferred_on(struct session *session,
                                          uint64_t ino,
                                          uint64_t last)
@@ -327,7 +327,7 @@ uint64_t __wrap_session_last_deferred_on(struct session *session,
     return 0;
 }
 
-__typeof__(session_promise) __wrap_session_promise;
+typeof(session_promise) __wrap_session_promise;
 bool __wrap_session_promise(struct session *session,
                             uint32_t shard,
                             uint64_t size,
@@ -337,7 +337,7 @@ bool __wrap_session_promise(struct session *session,
     return true;
 }
 
-__typeof__(session_promise_end) __wrap_session_promise_end;
+typeof(session_promise_end) __wrap_session_promise_end;
 void __wrap_session_promise_end(struct session *session,
                                 uint32_t shard,
                                 uint64_t size)
@@ -345,7 +345,7 @@ void __wrap_session_promise_end(struct session *session,
     (void)session, (void)shard, (void)size;
 }
 
-__typeof__(session_promise_broken) __wrap_session_promise_broken;
+typeof(session_promise_broken) __wrap_session_promise_broken;
 void __wrap_session_promise_broken(struct session *session,
                                    uint64_t position,
                                    int rc,
@@ -354,41 +354,41 @@ void __wrap_session_promise_broken(struct session *session,
     (void)session, (void)position, (void)rc, (void)is_lost;
 }
 
-__typeof__(session_n_data_losses) __wrap_session_n_data_losses;
+typeof(session_n_data_losses) __wrap_session_n_data_losses;
 uint64_t __wrap_session_n_data_losses(struct session *session)
 {
     (void)session;
     return 0;
 }
 
-__typeof__(session_order_get) __wrap_session_order_get;
+typeof(session_order_get) __wrap_session_order_get;
 struct session_order __wrap_session_order_get(struct session *session)
 {
     (void)session;
     return (struct session_order){ .shard = SESSION_NO_SHARD, .first = 1 };
 }
 
-__typeof__(session_order_hold) __wrap_session_order_hold;
+typeof(session_order_hold) __wrap_session_order_hold;
 bool __wrap_session_order_hold(struct session *session, uint32_t shard)
 {
     (void)session, (void)shard;
     return true;
 }
 
-__typeof__(session_order_release) __wrap_session_order_release;
+typeof(session_order_release) __wrap_session_order_release;
 void __wrap_session_order_release(struct session *session)
 {
     (void)session;
 }
 
-__typeof__(session_order_await_turn) __wrap_session_order_await_turn;
+typeof(session_order_await_turn) __wrap_session_order_await_turn;
 int __wrap_session_order_await_turn(struct session *session, uint32_t shard)
 {
     (void)session, (void)shard;
     return 0;
 }
 
-__typeof__(session_flush_all) __wrap_session_flush_all;
+typeof(session_flush_all) __wrap_session_flush_all;
 int __wrap_session_flush_all(struct session *session)
 {
     (void)session;

@@ -14,7 +14,7 @@ struct fs_caller a;
 struct fs_caller b;
 uint64_t dir;
 bool interrupted;
-_Thread_local void *bound_wait;
+thread_local void *bound_wait;
 
 static struct node_world world;
 static struct client *clients[2][2]; /* by use of leases, then a and b */

@@ -14,11 +14,11 @@
 #define GROUP   2000u
 #define PENDING 1 /* not a result of any call */
 
-extern struct fs_caller a;             /* the superuser on one client */
-extern struct fs_caller b;             /* and on another */
-extern uint64_t dir;                   /* the test's directory */
-extern bool interrupted;               /* atomic: ends all lock waits */
-extern _Thread_local void *bound_wait; /* the lock wait of the thread */
+extern struct fs_caller a;            /* the superuser on one client */
+extern struct fs_caller b;            /* and on another */
+extern uint64_t dir;                  /* the test's directory */
+extern bool interrupted;              /* atomic: ends all lock waits */
+extern thread_local void *bound_wait; /* the lock wait of the thread */
 
 /* Add a test case that starts the cluster and runs each of `tests`, a list that
  * ends with NULL, twice: `_i` is 0 without exclusive leases and 1 with them. */

@@ -2,7 +2,6 @@
  * test speaks for the others. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

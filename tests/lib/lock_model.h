@@ -1,7 +1,6 @@
 /* Who has locked which byte of a short file: what locks are to be like. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
  * it. Failures of the database itself fail the test at once. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/metadata.pb-c.h"

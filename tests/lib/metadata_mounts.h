@@ -2,7 +2,6 @@
  * the test. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/lib/meta_ops.h"

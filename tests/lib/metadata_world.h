@@ -3,7 +3,6 @@
  * ends the process. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

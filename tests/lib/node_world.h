@@ -1,7 +1,6 @@
 /* Whole nodes, several in one process, on loopback. With Check. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -2,7 +2,6 @@
  * what the model says there is. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

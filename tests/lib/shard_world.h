@@ -3,7 +3,6 @@
 #pragma once
 
 #include <semaphore.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "storaged/meta/shard/shard.h"

@@ -21,7 +21,7 @@ build_previous() {
     fi
     # The build outlasts this test, so it must not use the python3 in $work.
     [ -e "$source/build/build.ninja" ] ||
-        PATH=${PATH//"$work/bin:"/} meson setup "$source/build" "$source" --buildtype=plain -Dtests=false >/dev/null
+        PATH=${PATH//"$work/bin:"/} CC=$("$top/scripts/compiler") meson setup "$source/build" "$source" --buildtype=plain -Dtests=false >/dev/null
     local targets=(storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion)
     [ -z "${needs_old_gateway:-}" ] || targets+=(gateway/gabion-s3)
     [ -z "${needs_old_transfer:-}" ] || targets+=(transfer/gabion-transfer)

@@ -11,7 +11,7 @@
 #include "transfer/apply/properties.h"
 #include "transfer/stream/stream_token.h"
 
-_Static_assert(STREAM_XATTRS_MAX >= XATTRS_MAX, "every inode can be sent");
+static_assert(STREAM_XATTRS_MAX >= XATTRS_MAX, "every inode can be sent");
 
 bool properties_is_token(ProtobufCBinaryData name)
 {

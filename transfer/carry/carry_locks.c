@@ -374,7 +374,7 @@ static int yield_lock(const struct sweep *sweep,
     Gabion__Retention lock = GABION__RETENTION__INIT;
     int rc;
 
-    _Static_assert(2 * PARALLEL_CHUNK_MAX <= OP_QUEUE_MAX, "a chunk fits");
+    static_assert(2 * PARALLEL_CHUNK_MAX <= OP_QUEUE_MAX, "a chunk fits");
     if (!can_yield(sweep->yield, live)) {
         return 0;
     }

@@ -13,12 +13,11 @@
 #include "transfer/replication/stream_command.h"
 
 /* Promotion ends the mirror, and changes nothing else of the recovery point. */
-#define CHECK_PROMOTION(id, ...)                         \
-    _Static_assert((int)PROPERTY_##id##_AT_PROMOTE ==    \
-                       (PROPERTY_##id == PROPERTY_MIRROR \
-                            ? PROPERTY_RULE_DROP         \
-                            : PROPERTY_RULE_KEEP),       \
-                   "promote() does not implement this rule");
+#define CHECK_PROMOTION(id, ...)                                               \
+    static_assert((int)PROPERTY_##id##_AT_PROMOTE ==                           \
+                      (PROPERTY_##id == PROPERTY_MIRROR ? PROPERTY_RULE_DROP   \
+                                                        : PROPERTY_RULE_KEEP), \
+                  "promote() does not implement this rule");
 PROPERTY_TABLE(CHECK_PROMOTION)
 
 #define LOCK_TRIES 4 /* to outlast the session of a dead service */

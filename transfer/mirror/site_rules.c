@@ -20,10 +20,10 @@
 #include "client/bulk/tree.h"
 #include "transfer/mirror/mirror_plan.h"
 
-#define CHECK_READ(id, ...)                                              \
-    _Static_assert((int)PROPERTY_##id##_AT_SEND != PROPERTY_RULE_DROP || \
-                       (1u << PROPERTY_##id & DROPPED) != 0,             \
-                   "site_rules_read() must read what a stream drops");
+#define CHECK_READ(id, ...)                                             \
+    static_assert((int)PROPERTY_##id##_AT_SEND != PROPERTY_RULE_DROP || \
+                      (1u << PROPERTY_##id & DROPPED) != 0,             \
+                  "site_rules_read() must read what a stream drops");
 #define DROPPED                                                               \
     (1u << PROPERTY_POLICY | 1u << PROPERTY_TIERS | 1u << PROPERTY_SCHEDULE | \
      1u << PROPERTY_MIRROR)

@@ -5,8 +5,6 @@
  * because most of them can be checked only against the cluster. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "common/memory/arena.h"
 

@@ -14,9 +14,9 @@
 #include "transfer/diff/diff.h"
 #include "transfer/send/send_impl.h"
 
-_Static_assert((int)DIFF_SOURCE == (int)STREAM_BASE &&
-                   (int)DIFF_GOAL == (int)STREAM_GOAL,
-               "the sides are interchangeable");
+static_assert((int)DIFF_SOURCE == (int)STREAM_BASE &&
+                  (int)DIFF_GOAL == (int)STREAM_GOAL,
+              "the sides are interchangeable");
 
 DEFINE_ORDER(by_target, struct diff_name, name, name->inode->ino);
 DEFINE_ORDER(by_ino, struct send_inode, inode, inode->ino);

@@ -7,7 +7,6 @@
  * of system calls */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

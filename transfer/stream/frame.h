@@ -40,7 +40,7 @@ struct frame_head {
     uint32_t head_crc;
 };
 
-_Static_assert(sizeof(struct frame_head) == 72, "no padding");
+static_assert(sizeof(struct frame_head) == 72, "no padding");
 
 /* Whether the head has any of these flags. */
 static inline bool frame_has(const struct frame_head *head, uint32_t flags)

@@ -50,7 +50,7 @@ void record_put_header(struct stream_frame *frame,
 {
     const uint64_t salt[] = { snapshot_new_id(), snapshot_new_id() };
 
-    _Static_assert(sizeof salt == FRAME_SALT_SIZE, "as the reader expects");
+    static_assert(sizeof salt == FRAME_SALT_SIZE, "as the reader expects");
     put_bytes(frame, wire_bytes(salt, sizeof salt));
     put_number(frame, header->is_encrypted);
     put_number(frame, header->origin);

@@ -16,9 +16,9 @@ struct token_bytes {
     uint32_t crc;
 };
 
-_Static_assert(ENCODING_HEX_SIZE(sizeof(struct token_bytes)) <=
-                   sizeof(struct stream_token_text),
-               "a token fits");
+static_assert(ENCODING_HEX_SIZE(sizeof(struct token_bytes)) <=
+                  sizeof(struct stream_token_text),
+              "a token fits");
 
 static uint32_t crc_of(const struct token_bytes *bytes)
 {

@@ -40,9 +40,9 @@ struct mark_bytes {
     uint8_t header_digest[STREAM_DIGEST_SIZE];
 };
 
-_Static_assert(ENCODING_HEX_SIZE(sizeof(struct mark_bytes)) <=
-                   sizeof(struct stream_mark),
-               "a mark fits");
+static_assert(ENCODING_HEX_SIZE(sizeof(struct mark_bytes)) <=
+                  sizeof(struct stream_mark),
+              "a mark fits");
 
 void stream_frame_pack(struct stream_frame *frame)
 {

@@ -3,8 +3,6 @@
  * connection to this function. Without that, its servers offer none. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Returns true if `fd`, which came from `listener`, is an express connection.
  * It has then been taken over. Thread-safe, and does not block. */
 bool express_accept(int listener, int fd);

@@ -3,7 +3,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 /* Why a connection has ended, or could not be opened. */

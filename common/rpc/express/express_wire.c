@@ -37,8 +37,8 @@ struct header {
 #define BODY_SIZE_MAX \
     (sizeof(struct header) + EXPRESS_TEXT_MAX + RPC_STREAM_FRAME_MAX)
 
-_Static_assert(sizeof(struct express_name) == PSK_STREAM_IDENTITY_SIZE,
-               "a name is the identity of a key");
+static_assert(sizeof(struct express_name) == PSK_STREAM_IDENTITY_SIZE,
+              "a name is the identity of a key");
 
 struct output {
     grpc_byte_buffer *message;       /* owned; may be NULL */

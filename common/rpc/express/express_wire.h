@@ -22,7 +22,6 @@
 #pragma once
 
 #include <poll.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <grpc/grpc.h>

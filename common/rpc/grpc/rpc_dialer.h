@@ -7,8 +7,6 @@
  * Thread-safe. For the rpc_* modules only. */
 #pragma once
 
-#include <stdbool.h>
-
 #include <grpc/grpc.h>
 
 #include "common/rpc/rpc_lookup.h"

@@ -36,7 +36,7 @@ static const char old_hello[] =
     "\x00\x0b\x00\x02\x01\x00"                         /* uncompressed points */
     "\x00\x0d\x00\x0a\x00\x08\x04\x03\x05\x03\x08\x04\x08\x07"; /* signatures */
 
-_Static_assert(sizeof old_hello - 1 == 5 + 0x55, "the record has its size");
+static_assert(sizeof old_hello - 1 == 5 + 0x55, "the record has its size");
 
 /* The socket knows the address, whereas the node's name might lead elsewhere.
  * The port has the same offset in both families. */

@@ -2,8 +2,6 @@
  * expect. The process connects to its own server, and offers only TLS 1.2. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Faults that the check can find; bits. */
 #define RPC_CHECK_NO_VERDICT  1u  /* the server has not replied in time */
 #define RPC_CHECK_OWN_ACCEPT  2u  /* it does not call accept4(2) */

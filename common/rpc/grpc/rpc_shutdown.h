@@ -1,8 +1,6 @@
 /* Shutting a gRPC server down without losing a call that is just arriving. */
 #pragma once
 
-#include <stdbool.h>
-
 #include <grpc/grpc.h>
 
 /* Like grpc_server_shutdown_and_notify(). Must not be called from a handler. */

@@ -2,7 +2,6 @@
  * decision depends on it, only messages and metrics. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The sink for rpc_log_redirect(). */

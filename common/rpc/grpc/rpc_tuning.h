@@ -1,8 +1,6 @@
 /* Settings of gRPC and its libraries for which it has no interface. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Call this once, before grpc_init(). */
 void rpc_tuning_apply(void);
 

@@ -4,7 +4,6 @@
  * For the modules of this folder. No call blocks. Not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/rpc/path/raw_call.h"

@@ -4,7 +4,6 @@
  * For path_watch.c, on the thread of the client's timers. No call blocks. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
  * Thread-safe. Until path_watch_set_nodes(), no path is watched. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

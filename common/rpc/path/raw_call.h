@@ -2,8 +2,6 @@
  * counted in the metrics. For the modules of this folder only. */
 #pragma once
 
-#include <stdbool.h>
-
 #include <grpc/grpc.h>
 
 #include "common/rpc/rpc_args.h"

@@ -58,8 +58,8 @@ static const char plain_opening[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
                                     "\x00\x40\x00\xfa\x00\x00\x00\x00\x00";
 static const char filler[WIRE_LARGE_SIZE];
 
-_Static_assert(WIRE_LARGE_SIZE + WIRE_SAMPLES_MAX * SAMPLE_SIZE < 16384,
-               "the record must stay incomplete");
+static_assert(WIRE_LARGE_SIZE + WIRE_SAMPLES_MAX * SAMPLE_SIZE < 16384,
+              "the record must stay incomplete");
 
 union address {
     struct sockaddr any;

@@ -5,7 +5,6 @@
  * No call blocks. Not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

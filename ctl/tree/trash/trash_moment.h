@@ -3,8 +3,6 @@
  * rules. Pure. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/memory/arena.h"
 #include "proto/metadata.pb-c.h"
 

@@ -29,7 +29,6 @@
  * All functions are pure. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
  * file is open (see segment_set.h, which owns the segments). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/queue.h>

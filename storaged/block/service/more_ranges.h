@@ -1,7 +1,6 @@
 /* The further ranges of a GetBlock request (`more` in block.proto). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/err.h"

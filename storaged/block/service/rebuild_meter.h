@@ -6,7 +6,6 @@
  * blocks does not count: it shows latency, and no rate. Not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "storaged/block/block_store.h"

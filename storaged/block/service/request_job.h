@@ -2,8 +2,6 @@
  * may block. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/rpc/rpc_server.h"
 #include "common/thread/thread_pool.h"
 

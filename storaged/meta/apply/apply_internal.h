@@ -7,7 +7,6 @@
  * asserts this. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/meta/op_table.h"

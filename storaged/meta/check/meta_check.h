@@ -2,7 +2,6 @@
  * meta_db_internal.h, and SQLite's own. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
  * lists from all shards. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

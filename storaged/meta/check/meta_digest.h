@@ -4,7 +4,6 @@
  * the same digest. It detects accidents, and is not cryptographic. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

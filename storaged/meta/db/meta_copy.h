@@ -9,7 +9,6 @@
  * One thread at a time. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -84,7 +84,6 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include "cluster/meta/ino.h"
 #include "storaged/meta/db/meta_db.h"

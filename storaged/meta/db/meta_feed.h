@@ -5,7 +5,6 @@
  * errors of SQLite. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

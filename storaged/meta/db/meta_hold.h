@@ -18,8 +18,6 @@
  * All functions need a transaction, and can fail with the errors of SQLite. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "common/object_id.h"
 #include "proto/metadata.pb-c.h"

@@ -16,7 +16,6 @@
  * directly. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

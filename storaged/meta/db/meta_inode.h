@@ -4,7 +4,6 @@
  * parent of a thousand creates is read once. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 

@@ -18,7 +18,6 @@
  * while it has live bytes, and is never garbage or marked for repair here. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

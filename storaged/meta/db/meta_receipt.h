@@ -10,8 +10,6 @@
  * need a transaction, and may fail with -ENOMEM and the errors of SQLite. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "storaged/meta/db/meta_db_internal.h"
 

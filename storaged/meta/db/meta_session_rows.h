@@ -5,7 +5,6 @@
  * functions need a transaction, and fail with the errors of meta_db_run(). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -12,7 +12,6 @@
  * SQLite. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/slot_set.h"

@@ -1,7 +1,6 @@
 #include "storaged/meta/db/meta_xattr.h"
 
 #include <errno.h>
-#include <stdbool.h>
 
 #include "cluster/meta/xattr_limits.h"
 #include "cluster/usage/quota.h"
@@ -124,8 +123,8 @@ int meta_xattr_usage(struct meta_db *db, uint64_t ino, uint32_t *ret_size)
     return rc;
 }
 
-_Static_assert(META_XATTR_IN_ROW_MAX >= XATTR_SMALL_MAX,
-               "a value outside its row is large");
+static_assert(META_XATTR_IN_ROW_MAX >= XATTR_SMALL_MAX,
+              "a value outside its row is large");
 
 int meta_xattr_sum_others(struct meta_db *db,
                           uint64_t ino,

@@ -2,8 +2,6 @@
  * one query finds that out for all of them. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "storaged/sql/meta_sql.h"
 
 enum rare_kind {

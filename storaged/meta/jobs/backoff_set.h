@@ -3,7 +3,6 @@
  * items, the oldest are evicted and thus retried sooner. Not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
  * the beginning of each file. Not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/hash_table.h"

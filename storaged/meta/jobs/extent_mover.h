@@ -4,7 +4,6 @@
  * blocks, which nodes delete like the uncommitted blocks of mounts. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

@@ -7,7 +7,6 @@
  * For one thread. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* This much garbage for each node of the cluster is worth the syncs. */

@@ -1,7 +1,6 @@
 /* Builds and runs the healer's ops (apply_repair.c). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/metadata.pb-c.h"

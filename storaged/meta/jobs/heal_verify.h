@@ -24,7 +24,6 @@
  * For the healer's thread, except where stated. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
  * to them. Not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

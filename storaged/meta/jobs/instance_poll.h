@@ -11,7 +11,6 @@
  * is intact, and the samples turn that place into a time. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"

@@ -1,7 +1,6 @@
 #include "storaged/meta/jobs/rewrite_plan.h"
 
 #include <errno.h>
-#include <stdbool.h>
 
 #include "cluster/meta/ino.h"
 #include "common/object/policy.h"

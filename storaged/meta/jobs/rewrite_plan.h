@@ -2,7 +2,6 @@
  * (mostly dead) objects, or the fragments of a file. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

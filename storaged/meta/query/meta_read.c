@@ -2,7 +2,6 @@
 #include "storaged/meta/query/meta_read.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 

@@ -2,7 +2,6 @@
  * none. All functions can fail with the errors of SQLite. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

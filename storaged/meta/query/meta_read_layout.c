@@ -1,7 +1,6 @@
 /* Reads the layouts of files: their extents, and the objects that those refer
  * to. */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

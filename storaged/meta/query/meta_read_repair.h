@@ -4,7 +4,6 @@
  * Errors of all functions: -EIO, -EBADMSG the database failed; -ENOMEM. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

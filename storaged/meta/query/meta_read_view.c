@@ -103,7 +103,7 @@ static const char *const view_texts[READ_STATEMENTS] = {
 
 /* clang-format on */
 
-_Static_assert(OBJECT_SIZE_MAX == 64 << 20, "EXTENTS() has this number");
+static_assert(OBJECT_SIZE_MAX == 64 << 20, "EXTENTS() has this number");
 
 static int prepare_views(struct meta_reader *reader)
 {

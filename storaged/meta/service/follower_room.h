@@ -9,7 +9,6 @@
  * room is unlimited until it is known. Thread-safe; only the worker blocks. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"

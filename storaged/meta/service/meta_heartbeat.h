@@ -3,7 +3,6 @@
  * request has one for each of several shards. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,8 +10,6 @@
  * refused, unless the mount sees the map and closes it first. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
 #include "storaged/meta/session/sessions.h"

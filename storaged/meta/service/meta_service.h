@@ -21,7 +21,6 @@
  * of space. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,8 +2,6 @@
  * creates and runs them, and meta_methods.c, which passes requests to them. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "storaged/meta/feed/close_probe.h"
 #include "storaged/meta/feed/feed_service.h"
 #include "storaged/meta/jobs/coding_search.h"

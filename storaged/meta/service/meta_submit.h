@@ -10,8 +10,6 @@
  * goes to the coordinator as a whole. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
 #include "storaged/meta/service/lease_service.h"

@@ -1,7 +1,6 @@
 #include "storaged/meta/service/meta_verdict.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "cluster/validate/validate.h"

@@ -12,7 +12,6 @@
  * channel for its own shard's shared leases. Thread-safe; nothing blocks. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

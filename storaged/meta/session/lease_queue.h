@@ -12,7 +12,6 @@
  * the next leader. Thread-safe; nothing blocks. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
  * shard above its part must recall leases to grant more. Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,6 +1,5 @@
 #include "storaged/meta/session/lease_waits.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 void lease_waits_add(struct lease_waits *waits,

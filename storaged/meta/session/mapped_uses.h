@@ -7,8 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "proto/metadata.pb-c.h"
 
 /* Zero-initialize. */

@@ -11,7 +11,6 @@
  * in proportion to the number of sessions, except of those that are waiting. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

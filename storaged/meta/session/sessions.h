@@ -27,7 +27,6 @@
  * release 0.1 never do that. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

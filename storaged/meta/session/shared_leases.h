@@ -23,7 +23,6 @@
  * lease_service.h. Thread-safe; nothing blocks. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
  * leader. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <protobuf-c/protobuf-c.h>

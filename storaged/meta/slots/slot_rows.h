@@ -2,7 +2,6 @@
  * shard's writer. All functions may fail with the errors of SQLite. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

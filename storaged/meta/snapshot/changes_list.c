@@ -65,7 +65,7 @@ static const char find_lock[] =
     ") a, (" SEEN_ROWS("?2", value " AS v", "inode", "ino = ?3") ") b" \
     " WHERE a.v <> b.v"
 
-_Static_assert(32 + META_INODE_PIN_SHIFT == 48 && S_IFREG == 0x8000, "find_set_lock");
+static_assert(32 + META_INODE_PIN_SHIFT == 48 && S_IFREG == 0x8000, "find_set_lock");
 static const char find_set_lock[] = DIFFERS("mode >> 48") " AND a.type = 0x8000";
 static const char find_set_attr[] = DIFFERS("coalesce(attr_version, 0)");
 

@@ -18,7 +18,6 @@
  * leader reads its predecessors' transactions from the database. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/slot_set.h"

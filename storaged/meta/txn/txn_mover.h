@@ -10,7 +10,6 @@
  * READ, and a new leader continues from the target's cursor. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/metadata.pb-c.h"

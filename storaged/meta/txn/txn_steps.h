@@ -1,7 +1,6 @@
 /* Translates the ops of a transaction into the steps of each part. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

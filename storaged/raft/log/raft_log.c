@@ -22,8 +22,7 @@
 #define LOG_APPLICATION_ID 0x4761624c /* "GabL" */
 #define LOG_CACHE_KIB      8192u
 
-_Static_assert(WAL_VFS_SIZE == 16777216,
-               "raft_log_open() limits the WAL to it");
+static_assert(WAL_VFS_SIZE == 16777216, "raft_log_open() limits the WAL to it");
 
 /* Term and vote share a row, so that they change atomically. Entries have
  * rowids, because in a WITHOUT ROWID table SQLite reads a whole row, which may

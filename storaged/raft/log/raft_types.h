@@ -6,7 +6,6 @@
  * after the replica's disk has been wiped. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
  * unresponsive or slow; Raft tolerates that. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
  * suffers faults, and one without leases that shows what the shards have. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 #include "tests/sim/mount/results_sim.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 struct kept_result {

@@ -2,7 +2,6 @@
  * sent again. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/metadata.pb-c.h"

@@ -1,7 +1,6 @@
 /* The disk space of the shards of shards_sim.h. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/metadata.pb-c.h"

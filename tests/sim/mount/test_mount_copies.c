@@ -35,8 +35,8 @@ static struct {
     bool has_overtaken; /* a file has arrived before its directory */
 } sent;
 
-__typeof__(meta_client_submit) __real_meta_client_submit;
-__typeof__(meta_client_submit) __wrap_meta_client_submit;
+typeof(meta_client_submit) __real_meta_client_submit;
+typeof(meta_client_submit) __wrap_meta_client_submit;
 
 static size_t see_commit(const Gabion__CommitWrites *commit)
 {

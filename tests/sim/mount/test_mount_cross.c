@@ -108,8 +108,8 @@ static uint64_t see(const Gabion__Op *op)
     }
 }
 
-__typeof__(meta_client_submit) __real_meta_client_submit;
-__typeof__(meta_client_submit) __wrap_meta_client_submit;
+typeof(meta_client_submit) __real_meta_client_submit;
+typeof(meta_client_submit) __wrap_meta_client_submit;
 
 int __wrap_meta_client_submit(struct meta_client *client,
                               struct meta_submission *submission,

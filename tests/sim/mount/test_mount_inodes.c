@@ -653,9 +653,9 @@ END_TEST
 
 static bool has_full_quota; /* at the target of every rename */
 
-__typeof__(quotas_find_gained) __wrap_quotas_find_gained;
-__typeof__(quotas_total) __wrap_quotas_total;
-__typeof__(map_watch_has_level) __wrap_map_watch_has_level;
+typeof(quotas_find_gained) __wrap_quotas_find_gained;
+typeof(quotas_total) __wrap_quotas_total;
+typeof(map_watch_has_level) __wrap_map_watch_has_level;
 
 bool __wrap_map_watch_has_level(struct map_watch *watch, uint32_t feature_level)
 {

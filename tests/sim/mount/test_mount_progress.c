@@ -36,7 +36,7 @@ static enum plant {
     PLANT_NO_HAND_OVER, /* an unlock flushes only the locked file */
 } plant;
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 WRAP(file_order_change);
 int __wrap_file_order_change(struct file *file)

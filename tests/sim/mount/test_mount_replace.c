@@ -34,8 +34,8 @@ static bool spoils_commits;
 static size_t
     n_messages_max; /* the writer is cut off after so many; 0: never */
 
-__typeof__(meta_client_submit) __real_meta_client_submit;
-__typeof__(meta_client_submit) __wrap_meta_client_submit;
+typeof(meta_client_submit) __real_meta_client_submit;
+typeof(meta_client_submit) __wrap_meta_client_submit;
 
 int __wrap_meta_client_submit(struct meta_client *client,
                               struct meta_submission *submission,

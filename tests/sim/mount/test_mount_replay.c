@@ -528,8 +528,7 @@ static void note_applied(uint64_t ino, bool is_data)
     }
 }
 
-__typeof__(meta_client_submit) __real_meta_client_submit,
-    __wrap_meta_client_submit;
+typeof(meta_client_submit) __real_meta_client_submit, __wrap_meta_client_submit;
 
 int __wrap_meta_client_submit(struct meta_client *client,
                               struct meta_submission *submission,

@@ -75,13 +75,13 @@ static const char *violation;
 
 /* ------------------------------------------------------------- planted bugs */
 
-__typeof__(file_promise_locked) __real_file_promise_locked,
+typeof(file_promise_locked) __real_file_promise_locked,
     __wrap_file_promise_locked;
-__typeof__(session_op_refused_locked) __real_session_op_refused_locked,
+typeof(session_op_refused_locked) __real_session_op_refused_locked,
     __wrap_session_op_refused_locked;
-__typeof__(apply_check_late_removal) __real_apply_check_late_removal,
+typeof(apply_check_late_removal) __real_apply_check_late_removal,
     __wrap_apply_check_late_removal;
-__typeof__(log_outage_check_stall) __real_log_outage_check_stall,
+typeof(log_outage_check_stall) __real_log_outage_check_stall,
     __wrap_log_outage_check_stall;
 
 bool __wrap_file_promise_locked(struct file *file)

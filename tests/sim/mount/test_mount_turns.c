@@ -40,8 +40,7 @@ static pthread_t flusher;  /* has sent the latest SetAttr */
 static unsigned n_returns; /* of several leases, by another thread */
 static int64_t delay_ms;   /* added to each message */
 
-__typeof__(meta_client_submit) __real_meta_client_submit,
-    __wrap_meta_client_submit;
+typeof(meta_client_submit) __real_meta_client_submit, __wrap_meta_client_submit;
 
 int __wrap_meta_client_submit(struct meta_client *client,
                               struct meta_submission *submission,

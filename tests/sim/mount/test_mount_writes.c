@@ -30,8 +30,7 @@ static struct rank {
 static unsigned n_takes;
 static bool is_interleaved;
 
-__typeof__(meta_client_submit) __real_meta_client_submit,
-    __wrap_meta_client_submit;
+typeof(meta_client_submit) __real_meta_client_submit, __wrap_meta_client_submit;
 
 int __wrap_meta_client_submit(struct meta_client *client,
                               struct meta_submission *submission,

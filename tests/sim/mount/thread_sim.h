@@ -9,7 +9,6 @@
  * shared. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The calling thread becomes the first one. `eagerness`: of 1024 locks so many

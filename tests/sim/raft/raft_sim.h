@@ -13,7 +13,6 @@
  * members of it catch up. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Bugs of the driver; those of raft_group are RAFT_PLANT_*. */

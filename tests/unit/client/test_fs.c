@@ -179,7 +179,7 @@ static bool reports_orphan;
 static bool is_orphan_held;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
-__typeof__(fs_charge_create) __real_fs_charge_create, __wrap_fs_charge_create;
+typeof(fs_charge_create) __real_fs_charge_create, __wrap_fs_charge_create;
 
 int __wrap_fs_charge_create(struct client *client,
                             const Gabion__Create *body,

@@ -101,7 +101,7 @@ END_TEST
 static struct file *_Atomic committed_meanwhile;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
-__typeof__(lease_defer) __real_lease_defer, __wrap_lease_defer;
+typeof(lease_defer) __real_lease_defer, __wrap_lease_defer;
 
 int __wrap_lease_defer(struct leases *leases,
                        const Gabion__Op *op,

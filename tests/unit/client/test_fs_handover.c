@@ -39,8 +39,7 @@ static int commit_unless_full(struct file_meta *meta,
 
 static _Atomic bool refuses_links;
 
-__typeof__(meta_client_submit) __real_meta_client_submit,
-    __wrap_meta_client_submit;
+typeof(meta_client_submit) __real_meta_client_submit, __wrap_meta_client_submit;
 
 int __wrap_meta_client_submit(struct meta_client *client,
                               struct meta_submission *submission,

@@ -13,7 +13,7 @@
 
 static _Atomic bool fails_next_count;
 
-__typeof__(meta_read_lock_count) __real_meta_read_lock_count,
+typeof(meta_read_lock_count) __real_meta_read_lock_count,
     __wrap_meta_read_lock_count;
 
 int __wrap_meta_read_lock_count(struct meta_reader *reader,
@@ -25,8 +25,7 @@ int __wrap_meta_read_lock_count(struct meta_reader *reader,
                : __real_meta_read_lock_count(reader, session, ret_n);
 }
 
-__typeof__(sessions_use_quota) __real_sessions_use_quota,
-    __wrap_sessions_use_quota;
+typeof(sessions_use_quota) __real_sessions_use_quota, __wrap_sessions_use_quota;
 
 /* A new leader must count a session's locks in its database. */
 int __wrap_sessions_use_quota(struct sessions *sessions,

@@ -278,7 +278,7 @@ def parse(index, path, *choices_of_flags):
 def parse_all(build, scratch):
     """Yield one translation unit with all headers, and one for each relevant source file."""
     index = Index.create(excludeDecls=True)
-    flags = ['-std=c11', '-D_GNU_SOURCE', '-D_FILE_OFFSET_BITS=64', '-DGABION_VERSION=""',
+    flags = ['-std=c23', '-D_GNU_SOURCE', '-D_FILE_OFFSET_BITS=64', '-DGABION_VERSION=""',
              '-DFUSE_USE_VERSION=312', '-DHANDOVER_MARK(text)=__attribute__((annotate(text)))',
              '-I.', f'-I{build}',
              *subprocess.check_output(['pkg-config', '--cflags', 'fuse3'], text=True).split()]

@@ -1,5 +1,4 @@
 /* The intrusive hash table. calloc() is wrapped so that growing can fail. */
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include <check.h>

@@ -21,7 +21,7 @@
 
 #include "client/api/feed.h"
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 /* The last slot of shard 0, at first. */
 #define SLOT (METADATA_SLOTS / 2 - 1)

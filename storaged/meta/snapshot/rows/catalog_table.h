@@ -7,8 +7,6 @@
  * -EBADMSG, -ENOMEM */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/snapshot.pb-c.h"

@@ -3,8 +3,6 @@
  * All functions can fail with the errors of SQLite and -ENOMEM. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/sql/meta_sql.h"

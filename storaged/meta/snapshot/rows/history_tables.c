@@ -2,9 +2,9 @@
 
 #include "cluster/meta/ino.h"
 
-_Static_assert(INO_REALM_SHIFT == 41 && OBJECT_REALMS_MAX == 4096,
-               "HISTORY_SEER() has these numbers");
-_Static_assert(HISTORY_RUN == 64, "the SQL on old_run has this number");
+static_assert(INO_REALM_SHIFT == 41 && OBJECT_REALMS_MAX == 4096,
+              "HISTORY_SEER() has these numbers");
+static_assert(HISTORY_RUN == 64, "the SQL on old_run has this number");
 
 /* clang-format off */
 

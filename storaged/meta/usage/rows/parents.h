@@ -13,8 +13,6 @@
  * All functions may fail with the errors of SQLite. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "storaged/meta/db/meta_inode.h"
 
 struct meta_sql;

@@ -1,7 +1,6 @@
 /* Long round trips between the hosts, as between sites. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The seed may move the hosts apart for the time between these calls. */

@@ -1,8 +1,6 @@
 /* The course of a run. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Returns if all checks have passed. */
 void scenario_run(void);
 

@@ -3,7 +3,6 @@
  * simulation. A check that fails ends the run. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

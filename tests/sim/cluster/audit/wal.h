@@ -1,8 +1,6 @@
 /* SQLite's write-ahead log: see https://sqlite.org/fileformat.html. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "tests/sim/cluster/audit/bytes.h"
 
 #define PAGE         ((size_t)4096)

@@ -1,8 +1,6 @@
 /* The scenario of a cluster with SSDs and hard disks, which fill up. */
 #pragma once
 
-#include <stdbool.h>
-
 /* The choice `run.classes`. It is false by default if an override concerns the
  * ordinary scenario. */
 bool classes_are_chosen(void);

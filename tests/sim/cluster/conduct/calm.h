@@ -4,7 +4,6 @@
  * because no episode is abandoned there. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct process;

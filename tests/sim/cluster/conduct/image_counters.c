@@ -4,7 +4,7 @@
 
 #include "client/inode/inode_impl.h"
 
-__typeof__(objio_free) __real_objio_free, __wrap_objio_free;
+typeof(objio_free) __real_objio_free, __wrap_objio_free;
 
 void __wrap_objio_free(struct objio *objio)
 {
@@ -19,7 +19,7 @@ void __wrap_objio_free(struct objio *objio)
     __real_objio_free(objio);
 }
 
-__typeof__(inode_table_free) __real_inode_table_free, __wrap_inode_table_free;
+typeof(inode_table_free) __real_inode_table_free, __wrap_inode_table_free;
 
 /* The table frees all inodes, so the check of the heap misses these. */
 void __wrap_inode_table_free(struct inode_table *table)

@@ -14,9 +14,9 @@
 /* A deletion that found the disk full has ended within this time. */
 #define FULL_NS (60 * SECOND)
 
-static _Noreturn void fail(const char *check,
-                           struct block_name name,
-                           const char *problem)
+[[noreturn]] static void fail(const char *check,
+                              struct block_name name,
+                              const char *problem)
 {
     char *places = sim_format("%s", "");
 

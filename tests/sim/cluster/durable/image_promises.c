@@ -13,7 +13,7 @@
 #include "tests/sim/cluster/durable/hooks.h"
 #include "tests/sim/cluster/durable/promises.h"
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 /* Further syncs that wait at the same time are not checked. */
 #define SYNCS_MAX 64u

@@ -4,7 +4,6 @@
  * or changes a run, and none depends on how or when the node syncs. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* ------------------------------------------------------------------- blocks */

@@ -143,9 +143,9 @@ static bool follows(const struct notice *notice, const struct call *call)
             events_between(EVENT_CLOCK, NULL, 0, notice->seen_ns));
 }
 
-static _Noreturn void fail_call(const struct call *call,
-                                const char *event,
-                                ino_t ino)
+[[noreturn]] static void fail_call(const struct call *call,
+                                   const char *event,
+                                   ino_t ino)
 {
     sim_fail("change without an event", "%s: %s at %.6f: no %s for inode %lu",
              call->mount->name, call->text, (double)call->begin_ns / SECOND,

@@ -144,7 +144,7 @@ static void start(struct listener *listener, const char *option)
     listener->is_ready = false;
 }
 
-static _Noreturn void fail(const struct listener *listener)
+[[noreturn]] static void fail(const struct listener *listener)
 {
     const struct process *process = listener->process;
 

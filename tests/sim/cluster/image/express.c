@@ -10,9 +10,9 @@ REPLACE(express_pool_take);
 REPLACE(fd_lowest_free);
 REPLACE(express_wire_new);
 REPLACE(express_wire_send);
-__typeof__(express_pool_take) real_take __asm__("__real_express_pool_take");
-__typeof__(express_wire_new) real_new __asm__("__real_express_wire_new");
-__typeof__(express_wire_send) real_send __asm__("__real_express_wire_send");
+typeof(express_pool_take) real_take __asm__("__real_express_pool_take");
+typeof(express_wire_new) real_new __asm__("__real_express_wire_new");
+typeof(express_wire_send) real_send __asm__("__real_express_wire_send");
 
 /* Few channels of a simulation are busy enough for the product to open express
  * connections, so a seed lets each call count as several. */

@@ -26,7 +26,7 @@
 #include "tests/sim/cluster/os/process.h"
 #include "tests/sim/cluster/run/seed.h"
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 #define KIB 1024u
 #define MIB (1u << 20)
@@ -321,11 +321,11 @@ WRAP(heal_inbox_assess);
 
 /* A job takes a short batch for the last of its round. If the batch was only
  * shrunk, the round goes on after `batch_end`. */
-static _Thread_local bool is_batch_full;
-static _Thread_local struct object_id batch_end;
+static thread_local bool is_batch_full;
+static thread_local struct object_id batch_end;
 
 /* An assessment also ends at a short batch, and so keeps the usual size. */
-static _Thread_local bool is_assessing;
+static thread_local bool is_assessing;
 
 int __wrap_meta_read_garbage(struct meta_reader *reader,
                              const struct meta_garbage *after,

@@ -1,5 +1,5 @@
 /* All simulated threads share one real thread, so the image finds its
- * _Thread_local variables through this function, and not the dynamic linker's.
+ * thread_local variables through this function, and not the dynamic linker's.
  * Each thread's copies have addresses of their own, which it may give away. */
 #include "tests/sim/cluster/os/thread.h"
 

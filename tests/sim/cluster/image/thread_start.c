@@ -5,7 +5,7 @@
 #include "tests/sim/cluster/os/replace.h"
 
 REPLACE(pthread_create);
-__typeof__(pthread_create) posix_thread_start; /* in os/posix_thread.c */
+typeof(pthread_create) posix_thread_start; /* in os/posix_thread.c */
 
 int sim_pthread_create(pthread_t *ret_id,
                        const pthread_attr_t *attributes,

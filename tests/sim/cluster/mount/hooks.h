@@ -3,7 +3,6 @@
 #pragma once
 
 #include <poll.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "client/api/system_call.h"

@@ -6,8 +6,8 @@
 
 REPLACE(ledger_put);
 REPLACE(ledger_put_all);
-__typeof__(ledger_put) real_put __asm__("__real_ledger_put");
-__typeof__(ledger_put_all) real_put_all __asm__("__real_ledger_put_all");
+typeof(ledger_put) real_put __asm__("__real_ledger_put");
+typeof(ledger_put_all) real_put_all __asm__("__real_ledger_put_all");
 
 void sim_ledger_put(struct ledger *ledger,
                     struct ledger_key key,

@@ -13,8 +13,8 @@
 
 #define POLLABLES_MAX 65536
 
-_Static_assert(POLLIN == EPOLLIN && POLLOUT == EPOLLOUT && POLLHUP == EPOLLHUP,
-               "both calls use the same events");
+static_assert(POLLIN == EPOLLIN && POLLOUT == EPOLLOUT && POLLHUP == EPOLLHUP,
+              "both calls use the same events");
 
 struct epoll {
     struct pollable pollable;

@@ -10,6 +10,7 @@
 #include "tests/sim/cluster/os/heap.h"
 
 #include <malloc.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -172,7 +173,7 @@ static void *resize(void *block, size_t size, const void *caller)
 /* No block can have the result of an overflow. */
 static size_t product(size_t n, size_t size)
 {
-    return __builtin_mul_overflow(n, size, &size) ? PTRDIFF_MAX : size;
+    return ckd_mul(&size, n, size) ? PTRDIFF_MAX : size;
 }
 
 static char *copy_text(const char *text, size_t length, void *caller)

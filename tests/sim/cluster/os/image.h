@@ -2,7 +2,6 @@
  * its own copy, and thus its own global variables. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct image {

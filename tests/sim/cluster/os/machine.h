@@ -1,7 +1,6 @@
 /* A simulated computer. Machines last until the run ends. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <time.h>
 

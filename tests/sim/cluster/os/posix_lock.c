@@ -27,11 +27,11 @@ struct counter {
     int n;
 };
 
-_Static_assert(sizeof(struct mutex) <= sizeof(pthread_mutex_t) &&
-                   sizeof(struct condition) <= sizeof(pthread_cond_t) &&
-                   sizeof(struct counter) <= sizeof(pthread_rwlock_t) &&
-                   sizeof(struct counter) <= sizeof(sem_t),
-               "the state must fit");
+static_assert(sizeof(struct mutex) <= sizeof(pthread_mutex_t) &&
+                  sizeof(struct condition) <= sizeof(pthread_cond_t) &&
+                  sizeof(struct counter) <= sizeof(pthread_rwlock_t) &&
+                  sizeof(struct counter) <= sizeof(sem_t),
+              "the state must fit");
 
 REPLACE(pthread_mutex_init);
 REPLACE(pthread_mutex_destroy);

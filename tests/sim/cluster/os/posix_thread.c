@@ -23,7 +23,7 @@ enum {
     ONCE_DONE
 };
 
-__typeof__(pthread_create) posix_thread_start; /* see image/thread_start.c */
+typeof(pthread_create) posix_thread_start; /* see image/thread_start.c */
 REPLACE(pthread_join);
 REPLACE(pthread_detach);
 REPLACE(pthread_self);

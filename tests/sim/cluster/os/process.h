@@ -117,14 +117,14 @@ void process_pause_at(struct process *process,
 
 /* End the current process as by a return from main(). With status 0, it must
  * have released its threads, files and memory. */
-_Noreturn void process_return(int status);
+[[noreturn]] void process_return(int status);
 
 /* write(2) of the current process to descriptor 1 or 2. */
 ssize_t process_write(int fd, const void *bytes, size_t size);
 
 /* ------------------------------------------------------------- only for os/ */
 
-_Noreturn void process_exit(int status);
+[[noreturn]] void process_exit(int status);
 void processes_kill_on(const struct machine *machine);
 
 /* End all pauses, and cancel those of process_pause_at(). */

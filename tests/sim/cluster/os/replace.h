@@ -3,4 +3,4 @@
  * image/pure-functions, or they end the run with "undefined symbol". */
 #pragma once
 
-#define REPLACE(name) __typeof__(name) sim_##name __asm__("__wrap_" #name)
+#define REPLACE(name) typeof(name) sim_##name __asm__("__wrap_" #name)

@@ -46,13 +46,14 @@ struct thread {
     void (*run)(void *context);
     void *context;
     struct posix_thread *posix; /* borrowed; NULL: none yet */
-    _Alignas(max_align_t) char locals
-        [THREAD_LOCALS_MAX];         /* the image's _Thread_local variables */
+    alignas(
+        max_align_t) char locals[THREAD_LOCALS_MAX]; /* the image's thread_local
+                                                        variables */
     void *specific[THREAD_KEYS_MAX]; /* for pthread_getspecific(3) */
 };
 
 /* Run the simulation, beginning with one thread. */
-_Noreturn void threads_run(void (*run)(void *context), void *context);
+[[noreturn]] void threads_run(void (*run)(void *context), void *context);
 
 /* Only threads of a process may call its image. The result is valid until the
  * thread ends. */

@@ -1,7 +1,6 @@
 /* Simulated time. It jumps ahead whenever no thread can run. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

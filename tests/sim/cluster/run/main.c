@@ -16,7 +16,7 @@
 #include "tests/sim/cluster/scale/scale.h"
 #include "tests/sim/cluster/server/server.h"
 
-static _Noreturn void usage(void)
+[[noreturn]] static void usage(void)
 {
     (void)fputs("usage: simulation [--trace TOPIC,...] [--set NAME=NUMBER]... "
                 "[--keep LANE=STEPS]...\n"

@@ -145,7 +145,7 @@ void report_count(const char *format, ...)
 }
 
 /* exit(3) would flush the streams of simulated processes. */
-static _Noreturn void finish(int status)
+[[noreturn]] static void finish(int status)
 {
     for (const struct count *c = counts; c != NULL; c = c->next) {
         (void)fprintf(out, "= count %" PRIu64 " %s\n", c->n, c->name);

@@ -1,7 +1,6 @@
 /* What a run tells its user: the trace, counts, the hash and the result. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -37,9 +36,9 @@ PRINTF_LIKE(1) void report_count(const char *format, ...);
 
 /* End the run. `check` is a few fixed words that name the broken rule: failures
  * are grouped by it, and a reduced run must fail with the same. */
-PRINTF_LIKE(2)
-_Noreturn void sim_fail(const char *check, const char *format, ...);
-_Noreturn void sim_pass(void);
+[[noreturn]] void sim_fail(const char *check, const char *format, ...)
+    PRINTF_LIKE(2);
+[[noreturn]] void sim_pass(void);
 
 /* Zeroed memory, and a new string. Neither returns NULL. */
 __attribute__((returns_nonnull)) void *sim_alloc(size_t size);

@@ -2,7 +2,6 @@
  * order in which arguments and initializers are evaluated is unspecified. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -10,7 +10,7 @@
 #include "tests/sim/cluster/scale/scale.h"
 #include "tests/sim/cluster/scale/shared_maps.h"
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 #define N_OBJECTS 2000000u
 
@@ -40,7 +40,7 @@ static struct cluster_map **find_shared(void *bytes, size_t size)
 
 /* A load takes several turns, during which other processes wait for its result.
  */
-static int load_shared(__typeof__(cluster_map_load) *load,
+static int load_shared(typeof(cluster_map_load) *load,
                        const char *path,
                        struct cluster_map **ret_map,
                        struct errmsg *msg)

@@ -2,7 +2,6 @@
  * docs/simulation.md. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Override the seed's choices. The cluster has `n_nodes` once one is added. */

@@ -3,7 +3,6 @@
  * all processes share them. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster_map;

@@ -33,7 +33,7 @@ struct process *family_await_start(int64_t until_ns);
 pid_t family_fork(const char *entry, void *context, int output);
 
 /* execv(2) of gabion-storaged in such a process. */
-_Noreturn void family_exec(char *const *argv);
+[[noreturn]] void family_exec(char *const *argv);
 
 /* Run gabion-storaged to its end. */
 const struct process *family_run_tool(const char *const *argv);

@@ -24,7 +24,7 @@ REPLACE(identity_load);
 REPLACE(identity_renewer_load);
 REPLACE(daemon_options_read);
 
-__typeof__(daemon_options_read) real_options_read __asm__(
+typeof(daemon_options_read) real_options_read __asm__(
     "__real_daemon_options_read");
 
 static int check_file(const char *path,

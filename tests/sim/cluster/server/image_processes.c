@@ -33,7 +33,7 @@ REPLACE(host_control_accept);
 REPLACE(host_control_reply);
 REPLACE(rpc_address_diagnose);
 
-__typeof__(server_tasks_run) real_tasks_run __asm__("__real_server_tasks_run");
+typeof(server_tasks_run) real_tasks_run __asm__("__real_server_tasks_run");
 
 /* A descriptor that the server only closes. */
 static int reserve_descriptor(void)

@@ -1,8 +1,6 @@
 /* The scenario of one machine that runs the real `gabion server`. */
 #pragma once
 
-#include <stdbool.h>
-
 /* The choice `run.server`. No seed makes it if an override concerns the
  * ordinary scenario. */
 bool server_is_chosen(void);

@@ -73,7 +73,7 @@ void cell_replace(struct version *version, struct values values);
 bool cell_may_replace(struct version *version, uint32_t value);
 
 /* End the run, and print the cell's history. */
-_Noreturn void cell_fail(const char *check,
-                         struct cell *cell,
-                         struct call *call,
-                         struct values found);
+[[noreturn]] void cell_fail(const char *check,
+                            struct cell *cell,
+                            struct call *call,
+                            struct values found);

@@ -15,7 +15,7 @@
 
 #define OBSERVE(name) \
     REPLACE(name);    \
-    __typeof__(name) real_##name __asm__("__real_" #name)
+    typeof(name) real_##name __asm__("__real_" #name)
 
 static void check_orphans(const struct meta_heartbeat *beat)
 {

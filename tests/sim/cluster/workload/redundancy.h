@@ -3,7 +3,6 @@
  * run. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Whether, at some moment since `from_ns`, a client may have found too few

@@ -2,7 +2,6 @@
  * *stamp*, which determines the rest. Stamp 0 stands for zeros. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
  * except perhaps 0, which makes a check weaker but never wrong. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

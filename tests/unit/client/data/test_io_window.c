@@ -11,7 +11,7 @@
 
 static unsigned n_threads; /* the jobs that the window lets run */
 
-__typeof__(thread_pool_resize) __wrap_thread_pool_resize;
+typeof(thread_pool_resize) __wrap_thread_pool_resize;
 void __wrap_thread_pool_resize(struct thread_pool *pool, unsigned n)
 {
     (void)pool;

@@ -337,10 +337,10 @@ END_TEST
 
 /* While it is set, only a search of all nodes finds blocks, and each other
  * attempt meets an append to this file. */
-static _Thread_local struct file *appender;
+static thread_local struct file *appender;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
-__typeof__(objio_read) __real_objio_read, __wrap_objio_read;
+typeof(objio_read) __real_objio_read, __wrap_objio_read;
 
 int __wrap_objio_read(struct objio *objio,
                       const struct object_info *object,

@@ -79,7 +79,7 @@ END_TEST
 /* ------------------------------------------------- a mount among fake shards
  */
 
-#define WRAP(name) __typeof__(name) __wrap_##name
+#define WRAP(name) typeof(name) __wrap_##name
 #define WIDTH      (METADATA_SLOTS / N_SHARDS)
 
 static struct dir_placement placement;

@@ -13,10 +13,10 @@ static struct announcer announcer;
 static _Atomic size_t n_reported;
 static _Atomic bool is_reporting;
 
-__typeof__(leases_flush) __wrap_leases_flush;
-__typeof__(session_has_feed) __wrap_session_has_feed;
-__typeof__(session_n_deferred) __wrap_session_n_deferred;
-__typeof__(session_note_closes) __wrap_session_note_closes;
+typeof(leases_flush) __wrap_leases_flush;
+typeof(session_has_feed) __wrap_session_has_feed;
+typeof(session_n_deferred) __wrap_session_n_deferred;
+typeof(session_note_closes) __wrap_session_note_closes;
 
 int __wrap_leases_flush(struct leases *leases)
 {

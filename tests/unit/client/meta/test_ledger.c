@@ -62,7 +62,7 @@ static uint64_t get_value(const Gabion__SavedMount *saved)
     return saved->alias[0]->ino;
 }
 
-static _Noreturn void count_until_killed(_Atomic uint64_t *acknowledged)
+[[noreturn]] static void count_until_killed(_Atomic uint64_t *acknowledged)
 {
     for (;;) {
         put_value(*acknowledged + 1);

@@ -34,12 +34,12 @@ static void (*before_reply)(void); /* called once; may be NULL */
 
 /* --------------------------------------------------------------- the shard */
 
-__typeof__(meta_client_read_dir) __wrap_meta_client_read_dir;
-__typeof__(meta_client_find_name) __wrap_meta_client_find_name;
-__typeof__(meta_client_get_attrs) __wrap_meta_client_get_attrs;
-__typeof__(meta_client_shard) __wrap_meta_client_shard;
-__typeof__(meta_client_attr_is_partial) __wrap_meta_client_attr_is_partial;
-__typeof__(meta_client_round_trip_ms) __wrap_meta_client_round_trip_ms;
+typeof(meta_client_read_dir) __wrap_meta_client_read_dir;
+typeof(meta_client_find_name) __wrap_meta_client_find_name;
+typeof(meta_client_get_attrs) __wrap_meta_client_get_attrs;
+typeof(meta_client_shard) __wrap_meta_client_shard;
+typeof(meta_client_attr_is_partial) __wrap_meta_client_attr_is_partial;
+typeof(meta_client_round_trip_ms) __wrap_meta_client_round_trip_ms;
 
 size_t __wrap_meta_client_round_trip_ms(const struct meta_client *client)
 {

@@ -28,9 +28,8 @@ int __real_objio_read(struct objio *objio,
                       uint64_t offset,
                       size_t length,
                       uint8_t *target);
-__typeof__(__real_objio_read) __wrap_objio_read;
-__typeof__(objio_read_slices) __real_objio_read_slices,
-    __wrap_objio_read_slices;
+typeof(__real_objio_read) __wrap_objio_read;
+typeof(objio_read_slices) __real_objio_read_slices, __wrap_objio_read_slices;
 
 /* The nodes read too, also after the clients have been freed. */
 static bool is_deleted(const struct objio *objio,

@@ -22,7 +22,7 @@ enum fault {
 };
 
 /* The fault that the calling thread's next message with such an op meets. */
-static _Thread_local struct {
+static thread_local struct {
     Gabion__Op__BodyCase body; /* 0: none */
     enum fault fault;
     void (*meanwhile)(void); /* runs after the first attempt; may be NULL */
@@ -33,13 +33,13 @@ static Gabion__Op *delayed;
 int __real_meta_client_submit(struct meta_client *client,
                               struct meta_submission *submission,
                               Gabion__SubmitReply **ret_reply);
-__typeof__(__real_meta_client_submit) __wrap_meta_client_submit;
+typeof(__real_meta_client_submit) __wrap_meta_client_submit;
 
 void __real_meta_client_heartbeat(struct meta_client *client,
                                   struct meta_heartbeat *beats,
                                   size_t n,
                                   int64_t deadline_ms);
-__typeof__(__real_meta_client_heartbeat) __wrap_meta_client_heartbeat;
+typeof(__real_meta_client_heartbeat) __wrap_meta_client_heartbeat;
 
 /* Sessions are closed here rather than left to expire, so they get no grace
  * period. Instead, no heartbeat allows the shards to free an orphan. */

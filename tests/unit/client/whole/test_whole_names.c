@@ -10,16 +10,16 @@
 
 #include "client/meta/meta_client.h"
 
-static _Thread_local unsigned n_queries;
-static _Thread_local unsigned n_lease_requests;
-static _Thread_local void (*after_reply)(void); /* runs once */
+static thread_local unsigned n_queries;
+static thread_local unsigned n_lease_requests;
+static thread_local void (*after_reply)(void); /* runs once */
 static atomic_bool saw_batch;
 
 int __real_meta_client_inspect(struct meta_client *client,
                                Gabion__InodeQuery **queries,
                                size_t n,
                                Gabion__InspectReply **ret_reply);
-__typeof__(__real_meta_client_inspect) __wrap_meta_client_inspect;
+typeof(__real_meta_client_inspect) __wrap_meta_client_inspect;
 
 int __wrap_meta_client_inspect(struct meta_client *client,
                                Gabion__InodeQuery **queries,

@@ -9,8 +9,8 @@
 static unsigned n_queries;
 static void (*after_reply)(void); /* runs once */
 
-__typeof__(meta_client_inspect_all) __real_meta_client_inspect_all;
-__typeof__(meta_client_inspect_all) __wrap_meta_client_inspect_all;
+typeof(meta_client_inspect_all) __real_meta_client_inspect_all;
+typeof(meta_client_inspect_all) __wrap_meta_client_inspect_all;
 
 int __wrap_meta_client_inspect_all(struct meta_client *client,
                                    Gabion__InodeQuery *queries,

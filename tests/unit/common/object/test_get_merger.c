@@ -30,7 +30,7 @@ static sem_t may_reply; /* one post per RPC */
 static atomic_uint n_rpcs;
 static bool is_old_node;
 
-static _Thread_local struct block_op *started;
+static thread_local struct block_op *started;
 
 static atomic_bool is_preempted;
 

@@ -27,10 +27,10 @@ static int64_t now_ms;
 static uint64_t opened;
 static bool is_in_call;
 
-__typeof__(clock_mono_ms) __wrap_clock_mono_ms;
-__typeof__(fs_known_get) __wrap_fs_known_get;
-__typeof__(inflight_has_caller) __wrap_inflight_has_caller;
-__typeof__(ops_node) __wrap_ops_node;
+typeof(clock_mono_ms) __wrap_clock_mono_ms;
+typeof(fs_known_get) __wrap_fs_known_get;
+typeof(inflight_has_caller) __wrap_inflight_has_caller;
+typeof(ops_node) __wrap_ops_node;
 
 int64_t __wrap_clock_mono_ms(void)
 {

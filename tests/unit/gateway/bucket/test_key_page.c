@@ -65,8 +65,8 @@ int __wrap_fs_whole_stat(struct client *client,
                          uint64_t ino,
                          struct fs_info *ret_info);
 void __wrap_fs_info_clear(struct fs_info *info);
-__typeof__(fs_whole_find_directory) __wrap_fs_whole_find_directory;
-__typeof__(fs_whole_list_ahead) __wrap_fs_whole_list_ahead;
+typeof(fs_whole_find_directory) __wrap_fs_whole_find_directory;
+typeof(fs_whole_list_ahead) __wrap_fs_whole_list_ahead;
 
 static int count_rpc(void)
 {

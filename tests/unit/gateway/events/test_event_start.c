@@ -16,7 +16,7 @@
 #include "gateway/events/webhook_notifier.h"
 #include "gateway/protocol/reply.h"
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 #define SLOW_MS 500
 

@@ -1,4 +1,3 @@
-#include <stdalign.h>
 #include <stdint.h>
 #include <string.h>
 

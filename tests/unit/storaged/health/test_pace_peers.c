@@ -11,9 +11,9 @@
 /* A node's entry stands in for its peer. */
 static struct cluster_node nodes[N_NODES];
 
-__typeof__(path_watch_find) __wrap_path_watch_find;
-__typeof__(path_watch_distance_us) __wrap_path_watch_distance_us;
-__typeof__(rpc_client_node) __wrap_rpc_client_node;
+typeof(path_watch_find) __wrap_path_watch_find;
+typeof(path_watch_distance_us) __wrap_path_watch_distance_us;
+typeof(rpc_client_node) __wrap_rpc_client_node;
 
 struct rpc_peer *__wrap_path_watch_find(struct rpc_client *client,
                                         uint32_t node,

@@ -9,7 +9,7 @@
 #include "storaged/sql/sql_self_check.h"
 #include "tests/run_suite.h"
 
-__typeof__(sqlite3_exec) __real_sqlite3_exec, __wrap_sqlite3_exec;
+typeof(sqlite3_exec) __real_sqlite3_exec, __wrap_sqlite3_exec;
 
 /* Statements that make SQLite behave like another version. May be NULL. */
 static const char *change;

@@ -175,7 +175,7 @@ START_TEST(a_failed_flush_is_not_forgotten)
 }
 END_TEST
 
-__typeof__(page_vfs_is_damaged) __wrap_page_vfs_is_damaged;
+typeof(page_vfs_is_damaged) __wrap_page_vfs_is_damaged;
 
 bool __wrap_page_vfs_is_damaged(sqlite3 *handle)
 {

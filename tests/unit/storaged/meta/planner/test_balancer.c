@@ -14,7 +14,7 @@
 #include "tests/lib/whole_clients.h"
 #include "tests/run_suite.h"
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 #define NEVER   1000000000u
 #define N_STEPS 60u /* of the three nodes together; a move needs about 12 */

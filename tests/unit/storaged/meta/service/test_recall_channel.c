@@ -21,9 +21,9 @@ static struct recall_channels *channels;
 static struct recall_source sources[N_SHARDS];
 static struct rpc_request calls[N_SHARDS];
 
-__typeof__(rpc_reply) __wrap_rpc_reply;
-__typeof__(rpc_request_message) __wrap_rpc_request_message;
-__typeof__(rpc_request_method) __wrap_rpc_request_method;
+typeof(rpc_reply) __wrap_rpc_reply;
+typeof(rpc_request_message) __wrap_rpc_request_message;
+typeof(rpc_request_method) __wrap_rpc_request_method;
 
 void __wrap_rpc_reply(struct rpc_request *rpc,
                       const ProtobufCMessage *reply,

@@ -14,8 +14,8 @@ static uint64_t file;
 static uint64_t sequences[4]; /* by session */
 
 /* NOLINTBEGIN: the linker chooses these names */
-__typeof__(shard_reader_take) __wrap_shard_reader_take;
-__typeof__(shard_reader_release) __wrap_shard_reader_release;
+typeof(shard_reader_take) __wrap_shard_reader_take;
+typeof(shard_reader_release) __wrap_shard_reader_release;
 
 int __wrap_shard_reader_take(struct shard *shard,
                              struct meta_reader **ret_reader)

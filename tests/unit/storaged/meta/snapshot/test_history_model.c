@@ -44,7 +44,7 @@ static struct {
 } w;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier): the linker's names */
-__typeof__(history_is_seen) __real_history_is_seen, __wrap_history_is_seen;
+typeof(history_is_seen) __real_history_is_seen, __wrap_history_is_seen;
 
 int __wrap_history_is_seen(struct history *history,
                            uint64_t ino,
