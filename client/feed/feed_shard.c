@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "proto/stubs.pb-c.h"
@@ -194,7 +195,11 @@ bool feed_shard_is_awaited(const struct feed *feed,
     int64_t news_ms;
 
     if (shard->is_behind) {
-        return !is_silent_for(feed, shard, BEHIND_MS);
+        /* A shard holds its page until the recalled leases have ended. */
+        const int64_t held_ms =
+            shard->n_failures == 0 ? SHARED_LEASE_TERM_MS : 0;
+
+        return !is_silent_for(feed, shard, held_ms + BEHIND_MS);
     }
     if (shard->answered_ms > received_ms) {
         return false;

@@ -44,7 +44,7 @@ mount_tests = {
   },
   'events': {
     'mount': {'command_events': 10},
-    'extended': {'cached_reader': 10, 'events': 60, 'inotify': 40, 'inotify_programs': 20, 'watch': 40},
+    'extended': {'cached_reader': 10, 'events': 60, 'held_shard': 25, 'inotify': 40, 'inotify_programs': 20, 'watch': 40},
   },
   'failures': {
     'mount': {'crash': 15, 'deaths': 25, 'narrow': 30, 'pages': 10, 'writeback': 40},
