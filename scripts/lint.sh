@@ -57,23 +57,20 @@ dir=build-lint
 # Generated headers must exist before any source can be parsed.
 git ls-files '*.proto' | sed 's/proto$/pb-c.h/' | xargs ninja -C $dir --quiet
 
-echo "lint: cppcheck"
+echo "lint: cppcheck" # Debian 12's knows no later standard than C11, but parses these sources
 cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
     --enable=warning,performance,portability --library=posix \
     --suppress=missingIncludeSystem --suppress=unknownMacro --suppress='*:*.pb-c.h' \
     --suppress=readdirCalled `# glibc's is safe on streams of one's own` \
     --suppress=getcontextCalled --suppress=makecontextCalled `# glibc keeps them` \
-    --include="/usr/include/$(gcc -print-multiarch)/sys/queue.h" \
+    --include="/usr/include/$(uname -m)-linux-gnu/sys/queue.h" \
     -D_GNU_SOURCE -I. -I$dir common proto cluster client fusefs gateway storaged cli ctl transfer csi
 
 echo "lint: clang-tidy"
-tidy=(clang-tidy-22 --quiet -p "$dir"
+# The analyser does not know the builtin behind the va_start of C23.
+tidy=(clang-tidy-22 --quiet -p "$dir" --extra-arg=-D__builtin_c23_va_start=__builtin_va_start
     --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang "--extra-arg=max-nodes=$max_nodes")
 # Otherwise it prepares thousands of corrections of generated names for each file, and then discards them.
 echo 'Checks: "-*"' >$dir/proto/.clang-tidy
-# Batches save a fifth of the time, but the checks of va_list work only on the first file of a process.
-mapfile -t sources < <(checked '*.c')
-grep -lw va_list "${sources[@]}" | xargs -P "$(nproc)" -n 1 "${tidy[@]}" 2>/dev/null
-grep -Lw va_list "${sources[@]}" |
-    xargs -P "$(nproc)" -n 16 "${tidy[@]}" '--checks=-clang-analyzer-valist.*' 2>/dev/null
+checked '*.c' | xargs -P "$(nproc)" -n 16 "${tidy[@]}" 2>/dev/null
 echo "lint: clean"

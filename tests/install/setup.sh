@@ -63,5 +63,10 @@ imitate cc "exec $work/cc -U__GNUC__ -U__clang_major__ -D__GNUC__=15 \"\$@\""
 grep -q '^install .*recommends clang-22$' "$work/apt" || fail "apt was run with $(cat "$work/apt")"
 ln -s "$work/cc" "$work/bin/clang-22"
 setup build && [ "$(PATH=$work/bin "$top/scripts/compiler")" = clang-22 ] || fail "Clang 22 is not used"
-! CC=cc PATH=$work/bin "$top/scripts/compiler" >"$work/said" 2>&1 && grep -q '^CC=cc is not' "$work/said" ||
-    fail "an old compiler in CC is not refused"
+! CC=cc setup build && grep -q '^CC=cc is not' "$work/said" || fail "an old compiler in CC is not refused"
+
+echo "archives need Clang, also beside a new GCC"
+mv "$work/cc" "$work/bin/cc"
+rm "$work/bin/clang-22" "$work/apt"
+imitate dpkg-query 'case $* in *clang-22*) exit 1 ;; esac; printf installed'
+! setup archive && grep -q '^install .*recommends clang-22$' "$work/apt" || fail "Clang is not installed"

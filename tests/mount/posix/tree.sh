@@ -92,7 +92,8 @@ else
         "executable('small', 'main.c', link_with: static_library('answer', 'answer.c'))" >"$mnt/project/meson.build"
     target=small options=()
 fi
-meson setup "${options[@]}" -Doptimization=0 "$mnt/project/build" "$mnt/project" >"$work/meson.log" || fail "$(tail "$work/meson.log")"
+CC=$("$top/scripts/compiler") meson setup "${options[@]}" -Doptimization=0 "$mnt/project/build" "$mnt/project" >"$work/meson.log" ||
+    fail "$(tail "$work/meson.log")"
 ninja -C "$mnt/project/build" $target >"$work/ninja.log" || fail "$(tail "$work/ninja.log")"
 "$mnt/project/build/$target" --version >/dev/null || fail "a program built on the mount does not run"
 
