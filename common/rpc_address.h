@@ -18,9 +18,9 @@
  * Errors: -EINVAL  `address` has none of these forms. */
 MUST_CHECK int rpc_address_target(const char *address, char *target);
 
-/* Whether the address is local to this machine: "localhost:port", an address in
+/* Whether `text` is local to this machine: "localhost:port", an address in
  * 127/8, [::1], or "unix:/path". Names are not resolved. */
-bool rpc_address_is_loopback(const char *address);
+bool rpc_address_is_loopback(const char *text);
 
 /* The same for a socket address, which is loopback only if it is of IP. */
 bool rpc_address_is_loopback_socket(const struct sockaddr *address);

@@ -67,8 +67,7 @@ cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
     -D_GNU_SOURCE -I. -I$dir common proto cluster client fusefs gateway storaged cli ctl transfer csi
 
 echo "lint: clang-tidy"
-# The analyser does not know the builtin behind the va_start of C23.
-tidy=(clang-tidy-22 --quiet -p "$dir" --extra-arg=-D__builtin_c23_va_start=__builtin_va_start
+tidy=(clang-tidy-22 --quiet -p "$dir"
     --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang "--extra-arg=max-nodes=$max_nodes")
 # Otherwise it prepares thousands of corrections of generated names for each file, and then discards them.
 echo 'Checks: "-*"' >$dir/proto/.clang-tidy

@@ -156,6 +156,7 @@ static void await_next_step(const struct mount *mount)
     char unused;
 
     report(mount);
+    /* NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection) */
     if (TEMP_FAILURE_RETRY(recv(mount->daemon->report_fd, &unused, 1, 0)) !=
         1) {
         (void)raise(SIGKILL);

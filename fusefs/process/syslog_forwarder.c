@@ -108,6 +108,7 @@ int syslog_forwarder_start(int *ret_fd)
         (void)close(fds[1]);
         return -EAGAIN;
     }
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Stream): the thread owns it */
     (void)pthread_detach(thread);
     is_started = true;
     *ret_fd = fds[1];

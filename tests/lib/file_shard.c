@@ -43,7 +43,7 @@ static void add_extent(struct file_fake *fake,
     if (inode->n == inode->max) {
         inode->max = inode->max * 2 + 16;
         inode->extents =
-            realloc(inode->extents, inode->max * sizeof *inode->extents);
+            reallocarray(inode->extents, inode->max, sizeof *inode->extents);
         assert(inode->extents != NULL);
     }
     memmove(&inode->extents[at + 1], &inode->extents[at],

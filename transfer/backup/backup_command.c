@@ -190,9 +190,10 @@ static int read_operand(struct backup_run *work)
     if (at != NULL && strchr(at, '/') == NULL &&
         !names_directory(run, operand)) {
         work->name = at + 1;
+        path = strndup(operand, (size_t)(at - operand));
+    } else {
+        path = strdup(operand);
     }
-    path = work->name != NULL ? strndup(operand, (size_t)(at - operand))
-                              : strdup(operand);
     if (path == NULL) {
         return -ENOMEM;
     }

@@ -63,9 +63,10 @@ static struct member *add_member(struct process *process)
 static void append_log(struct process *process, const char *text, size_t size)
 {
     struct member *member = member_of(process);
+    char *log = realloc(member->log, member->log_size + size);
 
-    member->log = realloc(member->log, member->log_size + size);
-    assert(member->log != NULL);
+    assert(log != NULL);
+    member->log = log;
     memcpy(member->log + member->log_size, text, size);
     member->log_size += size;
     thread_wake_all(&events);
