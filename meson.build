@@ -23,6 +23,14 @@ add_project_arguments(
     '-Wold-style-definition', '-Wformat=2', '-Wimplicit-fallthrough',
     '-Wnull-dereference', '-Wno-sign-conversion', '-fno-omit-frame-pointer'),
   language: 'c')
+# Clang's forms of these also report OpenSSL's macros, small enums and partial initializers.
+if cc.get_id() == 'clang'
+  add_project_arguments(
+    '-Wno-cast-qual', '-Wno-implicit-int-conversion', '-Wno-shorten-64-to-32',
+    '-Wno-missing-field-initializers', '-Wno-missing-format-attribute', '-Wno-string-concatenation',
+    '-Wno-string-conversion', '-Wno-uninitialized-const-pointer',
+    language: 'c')
+endif
 
 root = include_directories('.')
 

@@ -67,6 +67,11 @@ static void expect_invalid(const char *cause)
     setup();
 }
 
+static void check_path(struct stream_path path, const char *expected)
+{
+    ck_assert_str_eq(path.text, expected);
+}
+
 START_TEST(the_reader_returns_what_was_written)
 {
     const struct stream_plan *plan;
@@ -83,10 +88,8 @@ START_TEST(the_reader_returns_what_was_written)
                      0);
     ck_assert_str_eq(stream_reader_header(reader)->name, "two");
     ck_assert_int_eq(stream_reader_plan(reader, &plan), 0);
-    ck_assert_str_eq(stream_plan_path(plan, EXAMPLE_FILE, STREAM_BASE).text,
-                     "a/f");
-    ck_assert_str_eq(stream_plan_path(plan, EXAMPLE_FILE, STREAM_GOAL).text,
-                     "d/b/f");
+    check_path(stream_plan_path(plan, EXAMPLE_FILE, STREAM_BASE), "a/f");
+    check_path(stream_plan_path(plan, EXAMPLE_FILE, STREAM_GOAL), "d/b/f");
     ck_assert_uint_eq(plan->nodes[EXAMPLE_MOVED].depth[STREAM_GOAL], 2);
     for (size_t i = 0; i < example.n_records; i++) {
         const struct stream_record *wanted = &example.records[i];
@@ -370,17 +373,22 @@ START_TEST(a_mistyped_token_is_refused)
 }
 END_TEST
 
+static void check_meter(struct meter_text shown, const char *expected)
+{
+    ck_assert_str_eq(shown.text, expected);
+}
+
 START_TEST(the_meter_shows_rate_and_time_left)
 {
     struct meter meter = { .total.size = 400u << 20, .done.size = 100u << 20 };
 
-    ck_assert_str_eq(meter_describe(&meter, 1000).text,
-                     "100 MiB of 400 MiB, 100 MiB/s, 3 s left");
-    ck_assert_str_eq(meter_describe(&meter, 200000).text,
-                     "100 MiB of 400 MiB, 512 KiB/s, 10 min left");
+    check_meter(meter_describe(&meter, 1000),
+                "100 MiB of 400 MiB, 100 MiB/s, 3 s left");
+    check_meter(meter_describe(&meter, 200000),
+                "100 MiB of 400 MiB, 512 KiB/s, 10 min left");
     meter.older = (struct meter_sample){ { 50u << 20, 0 }, 199500 };
-    ck_assert_str_eq(meter_describe(&meter, 200000).text,
-                     "100 MiB of 400 MiB, 100 MiB/s, 3 s left");
+    check_meter(meter_describe(&meter, 200000),
+                "100 MiB of 400 MiB, 100 MiB/s, 3 s left");
 }
 END_TEST
 
