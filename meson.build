@@ -27,7 +27,7 @@ add_project_arguments(
 if cc.get_id() == 'clang'
   add_project_arguments(
     '-Wno-cast-qual', '-Wno-implicit-int-conversion', '-Wno-shorten-64-to-32',
-    '-Wno-missing-field-initializers', '-Wno-missing-format-attribute', '-Wno-string-concatenation',
+    '-Wno-missing-field-initializers', '-Wno-string-concatenation',
     '-Wno-string-conversion', '-Wno-uninitialized-const-pointer',
     language: 'c')
 endif

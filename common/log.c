@@ -70,6 +70,7 @@ static size_t write_head(char *line, size_t size, enum log_level level)
 }
 
 /* One write(2) per line, so that lines of several threads do not mix. */
+PRINTF_LIKE(2, 0)
 static void write_line(enum log_level level, const char *format, va_list args)
 {
     char line[1024];

@@ -105,6 +105,7 @@ static enum MHD_Result serve(void *context,
 }
 
 /* MHD_LogCallback */
+PRINTF_LIKE(2, 0)
 static void log_http(void *context, const char *format, va_list args)
 {
     char line[256];

@@ -30,6 +30,7 @@
 /* The last error message from libfuse while mounting, for the user. */
 static struct errmsg complaint TRANSIENT;
 
+PRINTF_LIKE(2, 0)
 static void log_fuse(enum fuse_log_level level,
                      const char *format,
                      va_list args)
