@@ -18,7 +18,7 @@
 #define PICK(array)    ((array)[below(N_ITEMS(array))])
 
 #define N_SEEDS  3
-#define N_WORLDS 1500
+#define N_WORLDS 3000
 
 #define ANN 1u
 #define BOB 2u
