@@ -173,8 +173,10 @@ int rpc_request_arm(struct request_lane *lane)
 {
     int rc = 0;
 
-    while (rc == 0 && lane->n_armed < lane->armed_max && has_room(lane)) {
+    while (rc == 0 && lane->n_armed < lane->armed_max && has_room(lane) &&
+           rpc_server_begin_arming(lane->server)) {
         rc = arm_one(lane);
+        rpc_server_end_arming(lane->server);
     }
     return rc;
 }

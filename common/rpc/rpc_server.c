@@ -66,6 +66,7 @@ struct rpc_server {
 
     /* Stopping. The count and the flags are atomic, see rpc_server_enter(). */
     size_t n_serving;
+    _Atomic unsigned n_arming;
     _Atomic bool is_stopping;
     bool is_closed; /* calls that still arrive are dropped */
     pthread_mutex_t lock;
@@ -97,6 +98,25 @@ bool rpc_server_enter(struct rpc_server *server)
         return false;
     }
     return true;
+}
+
+/* gRPC checks that the server is running, and then stores the request. If the
+ * shutdown completes in between, the request is never cancelled, and its queue
+ * never ends. So stop sets is_stopping, and then waits for n_arming. */
+bool rpc_server_begin_arming(struct rpc_server *server)
+{
+    server->n_arming++;
+    if (server->is_stopping) {
+        rpc_server_end_arming(server);
+        return false;
+    }
+    return true;
+}
+
+void rpc_server_end_arming(struct rpc_server *server)
+{
+    assert(server->n_arming > 0);
+    server->n_arming--;
 }
 
 static bool is_guarded(const struct rpc_server *server)
@@ -566,6 +586,9 @@ void rpc_server_stop(struct rpc_server *server, int64_t grace_ms)
         return;
     }
     server->is_stopping = true;
+    while (server->n_arming > 0) {
+        (void)poll(NULL, 0, 1);
+    }
     rpc_shutdown_begin(server->grpc, first->cq, &server->shut_down);
     rpc_server_streams_end(server->streams);
     express_server_drain(server->express);

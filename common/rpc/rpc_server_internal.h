@@ -12,6 +12,11 @@
 bool rpc_server_enter(struct rpc_server *server);
 void rpc_server_leave(struct rpc_server *server);
 
+/* Enclose the arming of a request. rpc_server_begin_arming() returns false once
+ * the server is stopping; nothing may be armed then. */
+bool rpc_server_begin_arming(struct rpc_server *server);
+void rpc_server_end_arming(struct rpc_server *server);
+
 /* Whether the server's guard lets the caller of a stream, as rpc_caller_find()
  * identifies it, go on. A stream can outlast its caller's certificate and
  * rights, so an approval lasts only until `*until_ms`, which is 0 at first.

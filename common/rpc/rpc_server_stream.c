@@ -123,8 +123,10 @@ static int arm(struct stream_lane *lane)
     int rc = 0;
 
     while (rc == 0 && lane->n_armed < ARMED_PER_LANE &&
-           lane->n_open + lane->n_armed < OPEN_MAX) {
+           lane->n_open + lane->n_armed < OPEN_MAX &&
+           rpc_server_begin_arming(lane->streams->server)) {
         rc = arm_one(lane);
+        rpc_server_end_arming(lane->streams->server);
     }
     return rc;
 }

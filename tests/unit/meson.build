@@ -102,6 +102,7 @@ unit_tests = {
   'common/rpc/test_rpc_link.c': ['lib/cut_links.c', 'lib/rpc_world.c'],
   'common/rpc/test_rpc_message.c': [],
   'common/rpc/test_rpc_path.c': ['lib/rpc_world.c'],
+  'common/rpc/test_rpc_stop.c': ['lib/rpc_world.c'],
   'common/rpc/test_rpc_stream.c': ['lib/express_hook.c', 'lib/identity_files.c'],
   'common/rpc/test_rpc_trouble.c': ['lib/rpc_world.c'],
   'common/thread/test_spin.c': [],
