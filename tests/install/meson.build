@@ -16,6 +16,7 @@ test('newer_grpc', files('newer_grpc.sh'), args: [meson.project_build_root()], s
 test('readme', files('readme.sh'), args: [meson.project_build_root()], suite: 'install', priority: 30, timeout: 180)
 test('installed', files('installed.sh'), args: [meson.project_build_root()], suite: 'install', priority: 10, timeout: 120)
 test('setup', files('setup.sh'), suite: 'install', timeout: 120)
+test('quick_build', files('quick_build.sh'), suite: 'install', timeout: 120)
 test('release', files('release.sh'), suite: 'install', timeout: 120)
 test('manual', files('manual.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 120)
 test('skips', files('skips.sh'), suite: 'install', timeout: 120)
