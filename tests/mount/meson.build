@@ -99,7 +99,10 @@ mount_tests = {
   },
 }
 # `scripts/test` leaves these to `extended`, unless it is given the suite `mount`.
-slow_mount_tests = ['quotas', 'server', 'server_pair', 'snapshot_commands', 'tiers', 'trash', 'volume_convert']
+slow_mount_tests = [
+  'clones', 'confined', 'dashboard_http', 'disk', 'evict', 'idle', 'orphans', 'quotas', 'rewrite', 'scrub', 'server',
+  'server_move', 'server_pair', 'snapshot_commands', 'sqlite_wal', 'syncfs', 'tiers', 'trash', 'volume_convert',
+]
 foreach folder, suites : mount_tests
   foreach suite, tests : suites
     foreach name, seconds : tests
