@@ -1,5 +1,5 @@
 #!/bin/bash
-# The quick start builds with -O1, but leaves no such programs to a test or a benchmark.
+# The quick start builds with -O1, and any other build of that folder optimizes fully.
 set -eu -o pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
 work=$(mktemp -d)

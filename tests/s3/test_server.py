@@ -212,7 +212,7 @@ class Options(ServerTestCase):
                 range(n_uploads)))
             process = pathlib.Path(f"/proc/{gateway.process.pid}")
             peak = int(re.search(r"VmHWM:\s*(\d+)", (process / "status").read_text())[1]) << 10
-            is_sanitized = "libasan" in (process / "maps").read_text()
+            is_sanitized = b"__asan_init" in (process / "exe").read_bytes()
         self.assertEqual(etags, {f'"{hashlib.md5(body).hexdigest()}"'})
         self.assertEqual(sizes, {len(body)})
         if not is_sanitized:

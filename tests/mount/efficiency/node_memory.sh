@@ -59,7 +59,7 @@ for pid in $(cluster pids | head -n "$N_NODES"); do
     peak_mib=$(awk '/^VmHWM/ { print int($2 / 1024) }' "/proc/$pid/status")
     echo "peak resident size: $peak_mib MiB"
     # A sanitizer needs memory of its own.
-    grep -q libasan "/proc/$pid/maps" || [ "$peak_mib" -le "$memory_mib" ] || fail "more than $memory_mib MiB"
+    grep -q __asan_init "/proc/$pid/exe" || [ "$peak_mib" -le "$memory_mib" ] || fail "more than $memory_mib MiB"
 done
 echo "metadata after deleting: $(metadata_mib) MiB"
 
