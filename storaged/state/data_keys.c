@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cluster/map/cluster_keys.h"
+#include "common/clock.h"
 #include "common/crypto/key_file.h"
 #include "common/feature.h"
 #include "common/log.h"
@@ -14,13 +15,18 @@
 
 #define LOG_PERIOD_MS 60000
 
+/* How long the node's own jobs wait for the map that lists a new key. */
+#define MAP_WAIT_MS 5000
+
 struct data_keys {
     uint64_t cluster;        /* id */
     uint32_t node;           /* this one */
     char *path;              /* owned, or NULL */
     struct key_ring *ring;   /* owned */
-    pthread_mutex_t lock;    /* guards map */
+    pthread_mutex_t lock;    /* guards what follows */
+    pthread_cond_t grown;    /* the map has gained a key */
     struct cluster_map *map; /* counted: the newest */
+    int64_t wait_until_ms;   /* 0 if no job has waited since it last did */
 };
 
 static int read_file(const struct data_keys *keys,
@@ -70,19 +76,21 @@ static int check_key(const struct data_keys *keys,
     return rc;
 }
 
-/* Return the key's check value in the newest map; 0: the map does not list the
- * key. */
-static uint64_t expected_check(struct data_keys *keys, uint32_t number)
+/* Return the key's check value; 0: the map does not list the key. */
+static uint64_t listed_check(const struct cluster_map *map, uint32_t number)
 {
-    uint64_t check = 0;
-
-    LOCK_GUARD(&keys->lock);
-    for (size_t i = 0; i < keys->map->n_keys; i++) {
-        if (keys->map->keys[i].number == number) {
-            check = keys->map->keys[i].check;
+    for (size_t i = 0; i < map->n_keys; i++) {
+        if (map->keys[i].number == number) {
+            return map->keys[i].check;
         }
     }
-    return check;
+    return 0;
+}
+
+static uint64_t expected_check(struct data_keys *keys, uint32_t number)
+{
+    LOCK_GUARD(&keys->lock);
+    return listed_check(keys->map, number);
 }
 
 int data_keys_find(struct data_keys *keys,
@@ -244,6 +252,29 @@ int data_keys_activate(struct data_keys *keys,
 
 /* --------------------------------------------------------------- life cycle */
 
+/* A mount can get the map with a new key before this node does, and give its
+ * jobs data that needs the key. All such jobs share one deadline, so a key that
+ * never comes delays them only once. `number` 0 stands for any key. */
+static void await_key(struct data_keys *keys, uint32_t number)
+{
+    LOCK_GUARD(&keys->lock);
+    while (number != 0 ? listed_check(keys->map, number) == 0
+                       : keys->map->n_keys == 0) {
+        if (keys->wait_until_ms == 0) {
+            keys->wait_until_ms = clock_mono_ms() + MAP_WAIT_MS;
+        }
+        if (!clock_cond_wait(&keys->grown, &keys->lock, keys->wait_until_ms)) {
+            return;
+        }
+    }
+}
+
+/* key_source.find_newest */
+static void find_newest(void *context)
+{
+    await_key(context, 0);
+}
+
 /* key_source.find */
 static int find(void *context,
                 uint32_t realm,
@@ -253,8 +284,10 @@ static int find(void *context,
     static struct log_limit limit;
     struct errmsg msg = { "" };
     uint64_t n_more;
-    int rc = data_keys_find(context, realm, version, ret_key, &msg);
+    int rc;
 
+    await_key(context, key_version_number(version));
+    rc = data_keys_find(context, realm, version, ret_key, &msg);
     if (rc != 0 && log_limit_allow(&limit, LOG_PERIOD_MS, &n_more)) {
         log_error("cannot access encrypted data error=\"%s\"", msg.text);
     }
@@ -267,7 +300,9 @@ int data_keys_new(uint32_t node,
                   struct data_keys **ret_keys)
 {
     struct data_keys *keys = calloc(1, sizeof *keys);
-    const struct key_source source = { .find = find, .context = keys };
+    const struct key_source source = { .find = find,
+                                       .find_newest = find_newest,
+                                       .context = keys };
     int rc;
 
     if (keys == NULL) {
@@ -277,6 +312,7 @@ int data_keys_new(uint32_t node,
     keys->node = node;
     keys->map = cluster_map_ref(map);
     (void)pthread_mutex_init(&keys->lock, NULL);
+    clock_cond_init(&keys->grown);
     rc = key_ring_new(&source, &keys->ring);
     if (rc == 0 && path != NULL) {
         keys->path = strdup(path);
@@ -299,6 +335,7 @@ void data_keys_free(struct data_keys *keys)
     }
     key_ring_free(keys->ring);
     cluster_map_unref(keys->map);
+    (void)pthread_cond_destroy(&keys->grown);
     (void)pthread_mutex_destroy(&keys->lock);
     free(keys->path);
     free(keys);
@@ -308,15 +345,19 @@ void data_keys_set_map(struct data_keys *keys, struct cluster_map *map)
 {
     struct cluster_map *old;
 
+    cluster_keys_select(map, keys->ring); /* before the waiting jobs go on */
     (void)pthread_mutex_lock(&keys->lock);
     old = keys->map;
     keys->map = cluster_map_ref(map);
+    if (map->n_keys > old->n_keys) {
+        keys->wait_until_ms = 0;
+        (void)pthread_cond_broadcast(&keys->grown);
+    }
     (void)pthread_mutex_unlock(&keys->lock);
     if (map->n_keys > old->n_keys) {
         log_missing(keys, map);
     }
     cluster_map_unref(old);
-    cluster_keys_select(map, keys->ring);
 }
 
 struct key_ring *data_keys_ring(struct data_keys *keys)

@@ -27,7 +27,7 @@ void data_keys_free(struct data_keys *keys); /* NULL is allowed */
 void data_keys_set_map(struct data_keys *keys, struct cluster_map *map);
 
 /* Return the key ring with which the node itself reads and writes objects;
- * borrowed. */
+ * borrowed. It waits some seconds for a key that the map does not list yet. */
 struct key_ring *data_keys_ring(struct data_keys *keys);
 
 /* Derive the key of `realm` that has this key version.

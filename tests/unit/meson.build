@@ -445,6 +445,7 @@ wrapped = {
   'whole_names': ['meta_client_inspect'],
   'whole_spread': ['meta_client_inspect_all'],
 }
+wrapped += { 'data_keys': ['clock_cond_wait'] }
 wrapped += { 'dir_placement': ['meta_client_count_shards', 'meta_client_n_shards', 'meta_client_shard',
   'meta_client_slot_shard', 'session_n_writers', 'session_number'] }
 wrapped += { 'lease_writeback': wrapped['leases'] }

@@ -6,6 +6,7 @@
 
 #include <check.h>
 
+#include "common/clock.h"
 #include "common/crypto/key_file.h"
 #include "common/feature.h"
 #include "storaged/state/data_keys.h"
@@ -74,6 +75,68 @@ static void write_keys(const char *text)
 
 #define ONE "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff"
 #define TWO "10112233445566778899aabbccddeeff00112233445566778899aabbccddeeff"
+
+/* What happens while a job waits for a map: the key arrives, or nothing. */
+static uint32_t arriving_key;
+static int64_t deadline_ms;
+
+bool __wrap_clock_cond_wait(pthread_cond_t *cond,
+                            pthread_mutex_t *lock,
+                            int64_t until_ms);
+
+bool __wrap_clock_cond_wait(pthread_cond_t *cond,
+                            pthread_mutex_t *lock,
+                            int64_t until_ms)
+{
+    (void)cond;
+    deadline_ms = until_ms;
+    if (arriving_key == 0) {
+        return false;
+    }
+    (void)pthread_mutex_unlock(lock);
+    ck_assert_int_eq(admit(arriving_key), 0);
+    (void)pthread_mutex_lock(lock);
+    arriving_key = 0;
+    return true;
+}
+
+static int get_key(uint32_t number)
+{
+    struct object_id id = { 1, 1 };
+    struct cipher_key key;
+
+    object_id_set_key(&id, key_version_in_id(number));
+    return key_ring_get(data_keys_ring(keys), &id, number, &key);
+}
+
+START_TEST(a_job_waits_for_the_map_with_its_key)
+{
+    struct object_id id = { 1, 1 };
+
+    write_keys("1 " ONE "\n");
+    arriving_key = 1;
+    ck_assert_int_eq(
+        key_ring_assign(data_keys_ring(keys), &id, &(uint32_t){ 0 }), 0);
+    write_keys("1 " ONE "\n2 " TWO "\n");
+    arriving_key = 2;
+    ck_assert_int_eq(get_key(2), 0);
+}
+END_TEST
+
+START_TEST(a_key_that_never_comes_is_awaited_once)
+{
+    int64_t first_ms;
+
+    deadline_ms = 0;
+    ck_assert_int_eq(get_key(1), -ENOKEY);
+    first_ms = deadline_ms;
+    ck_assert_int_gt(first_ms, 0);
+    for (int64_t now_ms = clock_mono_ms(); clock_mono_ms() == now_ms;) {
+    }
+    ck_assert_int_eq(get_key(2), -ENOKEY);
+    ck_assert_int_eq(deadline_ms, first_ms);
+}
+END_TEST
 
 START_TEST(a_key_is_used_once_the_cluster_knows_it)
 {
@@ -190,6 +253,8 @@ int main(void)
 
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, a_key_is_used_once_the_cluster_knows_it);
+    tcase_add_test(tcase, a_job_waits_for_the_map_with_its_key);
+    tcase_add_test(tcase, a_key_that_never_comes_is_awaited_once);
     tcase_add_test(tcase, keys_come_one_after_the_other);
     tcase_add_test(tcase, who_lacks_the_newest_key_admits_none);
     tcase_add_test(tcase, another_key_is_not_taken_for_it);
