@@ -10,6 +10,9 @@
 /* What logs, repair and the write itself may take while a call is made. */
 #define SLACK (2 * MIB)
 
+/* failures.md, "Full disks": what a replica must have to take over. */
+#define SUCCESSOR_ROOM MIB
+
 /* A hot tier is full with less than this above the reserve. */
 #define HEADROOM (16 * MIB)
 
@@ -153,8 +156,8 @@ enum prospect room_for_blocks(const struct tier *tier)
  * move when a node dies or returns, so they may be on any of the nodes. */
 enum prospect room_for_metadata(void)
 {
-    unsigned n_lacking =
-        sim_cluster.n_nodes - count_with(CLASS_SSD, room_reserve() / 2 + SLACK);
+    uint64_t needed = room_reserve() / 2 + SUCCESSOR_ROOM + SLACK;
+    unsigned n_lacking = sim_cluster.n_nodes - count_with(CLASS_SSD, needed);
     int n_replicas = __builtin_popcount(claim_latest()->shards[0].replicas);
 
     return 2 * n_lacking < (unsigned)n_replicas ? PROSPECT_SUCCESS
