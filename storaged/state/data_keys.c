@@ -26,7 +26,7 @@ struct data_keys {
     pthread_mutex_t lock;    /* guards what follows */
     pthread_cond_t grown;    /* the map has gained a key */
     struct cluster_map *map; /* counted: the newest */
-    int64_t wait_until_ms;   /* 0 if no job has waited since it last did */
+    int64_t wait_until_ms;   /* for the next key; 0: no job has waited yet */
 };
 
 static int read_file(const struct data_keys *keys,
