@@ -207,7 +207,7 @@ static bool has_seed(const struct tree_call *call,
     return false;
 }
 
-static int complete_from_files(struct tree_call *call, struct errmsg *msg)
+int local_cluster_complete(struct tree_call *call, struct errmsg *msg)
 {
     struct addresses addresses = { 0 };
     bool has_seeds = call->n_seeds > 0;
@@ -233,7 +233,7 @@ static int complete_from_files(struct tree_call *call, struct errmsg *msg)
     return 0;
 }
 
-int local_cluster_complete(struct tree_call *call, struct errmsg *msg)
+int local_cluster_read_environment(struct tree_call *call, struct errmsg *msg)
 {
     const char *cluster = getenv("GABION_CLUSTER");   /* NOLINT: one thread */
     const char *identity = getenv("GABION_IDENTITY"); /* NOLINT: one thread */
@@ -245,7 +245,29 @@ int local_cluster_complete(struct tree_call *call, struct errmsg *msg)
     if (call->n_seeds == 0 && cluster != NULL && *cluster != '\0') {
         rc = argument_add_seeds(call, "GABION_CLUSTER", cluster, msg);
     }
-    return rc != 0 ? rc : complete_from_files(call, msg);
+    return rc;
+}
+
+bool local_cluster_is_chosen(void)
+{
+    return strcmp(config_dir(), NODE_FILES_DIR) != 0;
+}
+
+bool local_cluster_exists(uint64_t *ret_id)
+{
+    struct arena arena = { 0 };
+    struct cluster_map *conf = NULL;
+    const char *path =
+        arena_printf(&arena, "%s/cluster.conf", local_cluster_dir(&arena));
+    bool exists = access(path, R_OK) == 0;
+
+    *ret_id =
+        exists && cluster_map_load(path, &conf, &(struct errmsg){ "" }) == 0
+            ? conf->id
+            : 0;
+    cluster_map_unref(conf);
+    arena_close(&arena);
+    return exists;
 }
 
 void local_cluster_find_authority(struct tree_call *call)

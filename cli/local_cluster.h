@@ -15,8 +15,18 @@ const char *local_cluster_dir(struct arena *arena);
 const struct local_server *local_cluster_find_server(const char *dir,
                                                      struct arena *arena);
 
+/* Whether $GABION_CONFIG_DIR names another directory than the machine's. */
+bool local_cluster_is_chosen(void);
+
+/* Whether cluster.conf is readable. `*ret_id` is 0 unless it is valid. */
+bool local_cluster_exists(uint64_t *ret_id);
+
 /* Take missing seeds and a missing identity from $GABION_CLUSTER and
- * $GABION_IDENTITY. Failing that, the seeds are the nodes of the local
+ * $GABION_IDENTITY. Errors, described in `msg`: -EINVAL; -ENOMEM */
+MUST_CHECK int local_cluster_read_environment(struct tree_call *call,
+                                              struct errmsg *msg);
+
+/* If the call has no seeds, they are the nodes of the local
  * cluster.conf. If a seed is one of those, the identity is admin.pem or else a
  * node's. Another cluster, which may not use TLS, never gets this identity.
  *

@@ -1,6 +1,7 @@
 #include "cli/local_path.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +11,10 @@
 #include "common/config/mountpoint_line.h"
 
 #define LINKS_MAX 40 /* in one path, as in Linux */
+
+/* What is on the mount point until a mount that systemd has started connects.
+ */
+#define COVER_TYPE "fuse.gabion-cover"
 
 /* Append the components of `more` to `path`, in which the root is "". Returns
  * whether they fit. */
@@ -37,9 +42,9 @@ static bool append(char path[PATH_MAX], const char *more)
 }
 
 /* Find the mount that shows `path`, and return the rest of the path below it.
- * Returns NULL unless that is a Gabion mount. */
-static const char *find_mount(const char *path,
-                              struct mountpoint_line *ret_mount)
+ * Returns NULL if the table is not available. */
+static const char *find_any_mount(const char *path,
+                                  struct mountpoint_line *ret_mount)
 {
     FILE *file = fopen(MOUNTPOINT_TABLE, "re");
     struct mountpoint_line mount;
@@ -59,7 +64,40 @@ static const char *find_mount(const char *path,
         }
     }
     (void)fclose(file);
+    return rest;
+}
+
+/* As find_any_mount(), but NULL unless that is a Gabion mount. */
+static const char *find_mount(const char *path,
+                              struct mountpoint_line *ret_mount)
+{
+    const char *rest = find_any_mount(path, ret_mount);
+
     return rest != NULL && mountpoint_is_gabion(ret_mount) ? rest : NULL;
+}
+
+static bool is_on_type(const char *path,
+                       const char *type,
+                       struct mountpoint_line *ret_mount)
+{
+    return find_any_mount(path, ret_mount) != NULL &&
+           strcmp(ret_mount->type, type) == 0;
+}
+
+/* Like lstat(2), but it triggers an automount at `path`, and fails at once on a
+ * mount that is not connected yet. */
+static bool can_inspect(const char *path, struct stat *ret_st)
+{
+    struct mountpoint_line mount;
+
+    if (is_on_type(path, "autofs", &mount)) {
+        int fd = open(path, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+    }
+    return !is_on_type(path, COVER_TYPE, &mount) && lstat(path, ret_st) == 0;
 }
 
 /* Whether the link's target is below the directory that has the link. */
@@ -125,7 +163,7 @@ static bool make_absolute(const char *operand,
         name[n] = '\0';
         memmove(rest, rest + n, strlen(rest + n) + 1);
         fits = append(ret_path, name);
-        if (!fits || lstat(ret_path[0] != '\0' ? ret_path : "/", &st) != 0) {
+        if (!fits || !can_inspect(ret_path[0] != '\0' ? ret_path : "/", &st)) {
             break;
         }
         if (S_ISLNK(st.st_mode)) {
@@ -145,7 +183,17 @@ bool local_path_is_on_mount(const char *path)
     char absolute[PATH_MAX];
 
     return make_absolute(path, true, absolute) &&
-           find_mount(absolute, &mount) != NULL;
+           (find_mount(absolute, &mount) != NULL ||
+            is_on_type(absolute, COVER_TYPE, &mount));
+}
+
+bool local_path_is_waiting(const char *path)
+{
+    struct mountpoint_line mount;
+    char absolute[PATH_MAX];
+
+    return make_absolute(path, true, absolute) &&
+           is_on_type(absolute, COVER_TYPE, &mount);
 }
 
 int local_path_translate(const char *operand,
@@ -161,8 +209,25 @@ int local_path_translate(const char *operand,
     const char *colon = rest != NULL ? strstr(mount.source, ":/") : NULL;
 
     memset(ret_local, 0, sizeof *ret_local);
+    if (fits && rest == NULL && is_on_type(absolute, COVER_TYPE, &mount)) {
+        errmsg_set(msg,
+                   "the mount on %s is not connected to its cluster yet: see "
+                   "systemctl status '%s'",
+                   mount.path, mount.path);
+        return -EHOSTUNREACH;
+    }
+    if (colon != NULL && strstr(mount.root, "//deleted") != NULL) {
+        errmsg_set(
+            msg,
+            "the directory that is mounted on %s has been removed or renamed",
+            mount.path);
+        return -EINVAL;
+    }
     if (colon != NULL) {
         memcpy(ret_local->hosts, mount.source, (size_t)(colon - mount.source));
+        if (mount.owner == 0 || mount.owner == geteuid()) {
+            memcpy(ret_local->mount_point, mount.path, sizeof mount.path);
+        }
         fits = append(path, colon + 1) && append(path, mount.root) &&
                append(path, rest);
     } else if (*operand == '/') {

@@ -7,7 +7,7 @@
 #include "cli/argument_values.h"
 #include "cli/command_list.h"
 #include "cli/local_cluster.h"
-#include "cli/local_path.h"
+#include "cli/local_mount.h"
 #include "common/command_line.h"
 #include "common/config.h"
 #include "common/suggestion.h"
@@ -253,36 +253,24 @@ static int parse_words(struct tree_call *call,
 
 /* -------------------------------------------------------------- the cluster */
 
-static bool is_on_mount(const char *path, struct local_path *ret_local)
-{
-    return local_path_translate(path, ret_local, NULL) == 0 &&
-           ret_local->hosts[0] != '\0';
-}
-
-bool tree_arguments_find_seeds(struct tree_call *call)
-{
-    const char *operand = call->operands[0] != NULL ? call->operands[0] : ".";
-    const char *at = strrchr(operand, '@');
-    struct local_path local;
-    char before_at[PATH_MAX];
-
-    (void)snprintf(before_at, sizeof before_at, "%.*s",
-                   at != NULL ? (int)(at - operand) : 0, operand);
-    return (is_on_mount(operand, &local) || is_on_mount(before_at, &local)) &&
-           config_parse_addresses(local.hosts, &call->seeds, &call->n_seeds,
-                                  NULL) == 0;
-}
-
+/* A node's own files take precedence over its mounts of the same cluster. */
 static int find_cluster(struct tree_call *call, struct errmsg *msg)
 {
+    bool is_optional = (call->flags & TREE_SEEDS_OPTIONAL) != 0;
     struct errmsg why = { "" };
-    int rc = (call->flags & TREE_LOCAL) == 0
-                 ? local_cluster_complete(call, &why)
-                 : 0;
+    int rc;
 
-    if (rc == 0 || (call->flags & TREE_SEEDS_OPTIONAL) != 0 ||
-        (rc == -EINVAL && (call->flags & TREE_ON_PATHS) != 0 &&
-         call->n_seeds == 0 && tree_arguments_find_seeds(call))) {
+    if ((call->flags & TREE_LOCAL) != 0) {
+        return 0;
+    }
+    rc = local_cluster_read_environment(call, &why);
+    if (rc == 0 && !is_optional) {
+        rc = local_mount_complete(call, &why);
+    }
+    if (rc == 0) {
+        rc = local_cluster_complete(call, &why);
+    }
+    if (rc == 0 || is_optional) {
         return 0;
     }
     errmsg_set(msg, "%s", why.text);

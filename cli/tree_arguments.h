@@ -7,13 +7,10 @@
  * up to its arena. A request for help has no `command`, and its topic, if any,
  * is `group`. The caller closes the call even after a failure.
  *
- * Errors: -EINVAL, described in `msg`; -ENOMEM */
+ * Errors, described in `msg`: -EINVAL; -EHOSTUNREACH as in local_mount.h;
+ * -ENOMEM */
 MUST_CHECK int tree_arguments_parse(const struct tree_group *const *groups,
                                     int argc,
                                     char *const *argv,
                                     struct tree_call *ret_call,
                                     struct errmsg *msg);
-
-/* Add the nodes in the source of the first operand's mount to the seeds.
- * Returns whether there is such a mount. */
-bool tree_arguments_find_seeds(struct tree_call *call);

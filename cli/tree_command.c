@@ -109,8 +109,8 @@ int tree_call_fail(const struct tree_call *call,
     assert(rc < 0);
     (void)fprintf(stderr, "gabion: %s\n",
                   msg->text[0] != '\0' ? msg->text : err_text(rc));
-    if (call == NULL ||
-        (rc == -EINVAL && (call->flags & TREE_PRECHECKED) == 0)) {
+    if (call == NULL ? rc != -EHOSTUNREACH
+                     : rc == -EINVAL && (call->flags & TREE_PRECHECKED) == 0) {
         return TREE_EXIT_USAGE;
     }
     return rc == -EHOSTUNREACH || rc == -ETIMEDOUT ? TREE_EXIT_CRITICAL

@@ -35,7 +35,9 @@
 #define ERR_MUST_COPY      ETIME   /* the extents cannot be shared any more */
 #define ERR_NOT_YET_VALID  ETIME   /* a certificate is ahead of this clock */
 #define ERR_NO_AGREED_TIME ETIME   /* the nodes agree on no time */
-#define ERR_TOO_WIDE       ECHRNG  /* the nodes suffice for a narrower code */
+#define ERR_DORMANT        ENOLINK /* the session must be woken first */
+#define ERR_DUPLICATE      EALREADY /* a journal's marks cover the change */
+#define ERR_TOO_WIDE       ECHRNG   /* the nodes suffice for a narrower code */
 
 #define MUST_CHECK __attribute__((warn_unused_result))
 #define PRINTF_LIKE(format_index, first_index) \

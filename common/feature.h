@@ -13,6 +13,7 @@
 #define FEATURE_LEVEL_REVOCATION  4u /* identities can be revoked */
 #define FEATURE_LEVEL_COHERENCE   5u /* writes are buffered under leases only */
 #define FEATURE_LEVEL_NARROW      6u /* narrower codes while nodes are down */
+#define FEATURE_LEVEL_DORMANCY    7u /* sessions that time out are dormant */
 
 /* Settings that change at run time, node maintenance, eviction of mounts. */
 #define FEATURE_LEVEL_ADMINISTRATION FEATURE_LEVEL_WHOLE_FILES
@@ -83,5 +84,8 @@
 /* S3 users can have policies, several keys and web identities. */
 #define FEATURE_LEVEL_S3_IDENTITIES FEATURE_LEVEL_NARROW
 
+/* Shards keep the marks of the mounts' journals. */
+#define FEATURE_LEVEL_JOURNALS FEATURE_LEVEL_DORMANCY
+
 /* The highest level that this program supports. */
-#define FEATURE_LEVEL_MAX FEATURE_LEVEL_NARROW
+#define FEATURE_LEVEL_MAX FEATURE_LEVEL_DORMANCY

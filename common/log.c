@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/config.h"
+#include "common/log_file.h"
 
 static const char *const level_names[] = { "error", "warn", "info", "debug" };
 
@@ -90,6 +91,7 @@ static void write_line(enum log_level level, const char *format, va_list args)
         n = sizeof line - 2;
     }
     line[n++] = '\n';
+    log_file_follow();
     if (write(STDERR_FILENO, line, n) < 0) {
         return; /* nowhere left to complain */
     }

@@ -16,6 +16,7 @@ common_sources = files(
   'local_inode.c',
   'local_tree.c',
   'log.c',
+  'log_file.c',
   'metrics.c',
   'metrics_http.c',
   'object_id.c',

@@ -12,9 +12,11 @@
 #include "common/log.h"
 #include "common/memory/group_limit.h"
 #include "fusefs/echo/echo_call.h"
+#include "fusefs/handover/replay.h"
 #include "fusefs/handover/upgrade_command.h"
 #include "fusefs/mount/mount.h"
-#include "fusefs/ops/shrink.h"
+#include "fusefs/ops/stat_child.h"
+#include "fusefs/ops/sync_gate_call.h"
 #include "fusefs/options/options.h"
 #include "fusefs/options/remount.h"
 #include "fusefs/process/auto_unmount.h"
@@ -22,8 +24,14 @@
 #include "fusefs/process/guard.h"
 #include "fusefs/process/respawn.h"
 #include "fusefs/process/syslog_forwarder.h"
+#include "fusefs/system/gate_process.h"
+#include "fusefs/system/manager.h"
+#include "fusefs/system/manager_unit.h"
 #include "fusefs/system/mountpoint.h"
 #include "fusefs/system/scope.h"
+#include "fusefs/system/seal.h"
+#include "fusefs/unit/barrier.h"
+#include "fusefs/unit/cover.h"
 
 /* All later threads inherit the mask, so only the signal thread receives these
  * signals. */
@@ -69,6 +77,18 @@ static void stay_out_of_writeback(void)
     }
 }
 
+static void prepare_user_unit(const char *mountpoint)
+{
+    int rc;
+
+    seal_apply(mountpoint);
+    rc = manager_unit_end_with_user(mountpoint);
+    if (rc != 0) {
+        log_warn("a logout will leave this mount dead error=\"%s\"",
+                 err_text(rc));
+    }
+}
+
 static int run_in_background(const struct options *options,
                              struct succession *succession)
 {
@@ -78,6 +98,7 @@ static int run_in_background(const struct options *options,
     int code;
 
     block_signals();
+    cover_run_if_needed(succession, options->source);
     stay_out_of_writeback();
     if (daemon_start(&daemon, options->foreground,
                      succession->fds[SUCCESSION_DEVICE], &msg) != 0) {
@@ -88,13 +109,15 @@ static int run_in_background(const struct options *options,
         log_warn("the mount will end with this session or service error=\"%s\"",
                  msg.text);
     }
+    if (manager_unit_is_of_user(succession->origin->mountpoint)) {
+        prepare_user_unit(succession->origin->mountpoint);
+    }
     log_under_mount_unit(succession);
     if (daemon_open_log(options->log_file, &msg) != 0 ||
         daemon_write_pid(&daemon, options->pid_file, &msg) != 0 ||
         (options->auto_unmount && auto_unmount_start(&msg) != 0) ||
-        (options->respawn &&
-         respawn_start(&daemon, succession, options->log_file != NULL, &msg) !=
-             0)) {
+        respawn_start(&daemon, succession, options->log_file != NULL, &msg) !=
+            0) {
         daemon_failed(&daemon, DAEMON_EXIT_MOUNT, msg.text);
         return DAEMON_EXIT_MOUNT;
     }
@@ -107,8 +130,16 @@ static int run_in_background(const struct options *options,
     return code;
 }
 
+/* A path that leads through the mount would wait for this very process. */
+static const char *unless_in_mount(const struct succession *succession,
+                                   const char *path)
+{
+    return succession_would_wait(succession, path) ? NULL : path;
+}
+
 /* In an upgrade, the pid file stays the old process's until the end. After an
- * unmount, it may be that of a new mount. */
+ * unmount, it may be that of a new mount. A mount of 0.6.0 may have neither a
+ * ledger nor a parent. */
 static int run_as_successor(const struct options *options,
                             struct succession *succession)
 {
@@ -118,12 +149,23 @@ static int run_as_successor(const struct options *options,
     int code;
 
     block_signals();
+    if (succession->fds[SUCCESSION_LEDGER] < 0) {
+        daemon_resume(&daemon, peer, false);
+        if (respawn_start(&daemon, succession, options->log_file != NULL,
+                          &msg) != 0) {
+            daemon_failed(&daemon, DAEMON_EXIT_MOUNT, msg.text);
+            return DAEMON_EXIT_MOUNT;
+        }
+    }
     log_under_mount_unit(succession);
     daemon_resume(&daemon, peer,
                   !options->foreground && options->log_file == NULL);
-    if (daemon_open_log(options->log_file, &msg) != 0 ||
+    if (daemon_open_log(unless_in_mount(succession, options->log_file), &msg) !=
+            0 ||
         (peer < 0 && succession_is_connected(succession) &&
-         daemon_write_pid(&daemon, options->pid_file, &msg) != 0)) {
+         daemon_write_pid(&daemon,
+                          unless_in_mount(succession, options->pid_file),
+                          &msg) != 0)) {
         log_warn("%s", msg.text);
     }
     log_set_level(options->log_level);
@@ -161,9 +203,22 @@ static int find_mountpoint(const struct options *options,
     return rc;
 }
 
+static int remount(const struct options *options)
+{
+    bool is_reload = manager_is_in_mount_unit() ||
+                     manager_unit_is_of_user(options->mountpoint);
+    struct errmsg msg = { "the mount is not connected; restart its unit" };
+
+    return mountpoint_is_covered(options->mountpoint) ||
+                   remount_run(options, is_reload, &msg) != 0
+               ? print_error(&msg, DAEMON_EXIT_MOUNT)
+               : EXIT_SUCCESS;
+}
+
 static int run(const struct options *options, struct succession *succession)
 {
     struct errmsg msg = { "" };
+    int rc;
 
     if (succession->is_successor) {
         return run_as_successor(options, succession);
@@ -177,11 +232,14 @@ static int run(const struct options *options, struct succession *succession)
         return EXIT_SUCCESS;
     }
     if (options->remount && !options->fake) {
-        remount_run(options, &msg);
-        return print_error(&msg, DAEMON_EXIT_MOUNT);
+        return remount(options);
     }
-    if (find_mountpoint(options, succession, &msg) != 0) {
-        return print_error(&msg, DAEMON_EXIT_MOUNT);
+    rc = find_mountpoint(options, succession, &msg);
+    if (rc != 0) {
+        return rc == -EBUSY && mountpoint_is_helper() &&
+                       mount_is_in_place(options)
+                   ? EXIT_SUCCESS
+                   : print_error(&msg, DAEMON_EXIT_MOUNT);
     }
     return options->fake ? EXIT_SUCCESS
                          : run_in_background(options, succession);
@@ -214,8 +272,11 @@ int main(int argc, char **argv)
     if (argc == 1 && strcmp(argv[0], ECHO_NAME) == 0) {
         echo_call_run();
     }
-    if (argc == 1 && strcmp(argv[0], SHRINK_NAME) == 0) {
-        shrink_run();
+    if (argc == 1 && strcmp(argv[0], GATE_NAME) == 0) {
+        gate_process_run();
+    }
+    if (argc == 1 && strcmp(argv[0], STAT_CHILD_NAME) == 0) {
+        stat_child_run();
     }
     if (argc == 1 && strcmp(argv[0], AUTO_UNMOUNT_NAME) == 0) {
         auto_unmount_run();
@@ -223,8 +284,14 @@ int main(int argc, char **argv)
     if (argc == 1 && strcmp(argv[0], RESPAWN_WAITER_NAME) == 0) {
         respawn_run_waiter();
     }
+    if (argc > 0 && strcmp(argv[0], REPLAY_NAME) == 0) {
+        replay_run(argc, argv);
+    }
     if (argc > 1 && strcmp(argv[1], "--upgrade") == 0) {
         return upgrade_command_run(argv + 2);
+    }
+    if (argc == 3 && strcmp(argv[1], BARRIER_OPTION) == 0) {
+        return barrier_run(argv[2]);
     }
     /* For ps(1) and top(1), also when mount(8) has called it mount.gabion. */
     (void)pthread_setname_np(pthread_self(), "gabion-fusefs");

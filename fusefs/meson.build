@@ -4,6 +4,7 @@ subdir('ops')
 subdir('options')
 subdir('system')
 subdir('process')
+subdir('unit')
 subdir('sleep')
 subdir('mount')
 subdir('handover')
@@ -20,7 +21,7 @@ foreach type : ['gabion', 'fuse.gabion', 'fuseblk.gabion']
   install_symlink('mount.' + type, install_dir: get_option('sbindir'),
     pointing_to: '..' / get_option('bindir') / 'gabion-fusefs')
 endforeach
-executable('umount.fuse.gabion', 'umount.c',
+executable('umount.fuse.gabion', 'umount.c', 'system/bdi.c',
   include_directories: root, install: true, install_dir: get_option('sbindir'))
 install_symlink('umount.fuseblk.gabion', install_dir: get_option('sbindir'),
   pointing_to: 'umount.fuse.gabion')

@@ -9,24 +9,33 @@
  * With -l or -f it does not flush or wait. */
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <poll.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include "common/err.h"
 #include "fusefs/ops/flush_request.h"
+#include "fusefs/ops/sync_gate_call.h"
+#include "fusefs/system/bdi.h"
+#include "fusefs/system/mountpoint.h"
 
 /* Exit codes of mount(8). */
 #define EXIT_USAGE  1
 #define EXIT_SYSTEM 2
 #define EXIT_UMOUNT 32
+
+/* How long a gate that has been stopped delays the command. */
+#define GATE_MS 10000
 
 /* The arguments: DIR [-flnrv] [-N NAMESPACE] [-t TYPE]. */
 struct arguments {
@@ -36,9 +45,10 @@ struct arguments {
 
 /* The process that serves the mount. */
 struct server {
-    int fd;               /* its pidfd; -1: do not wait for it */
-    unsigned mount_major; /* the filesystem's device number */
-    unsigned mount_minor;
+    int fd;       /* its pidfd; -1: do not wait for it */
+    int gate_fd;  /* that of its child GATE_NAME; -1: none */
+    int bdi_fd;   /* the filesystem's directory in sysfs; -1: none */
+    dev_t device; /* of the filesystem */
 };
 
 static bool parse_arguments(int argc,
@@ -60,6 +70,32 @@ static bool parse_arguments(int argc,
 
 /* ------------------------------------------------------------------- before */
 
+/* Returns a pidfd of the client's child GATE_NAME, or -1. */
+static int open_gate(int client)
+{
+    glob_t files = { .gl_pathc = 0 };
+    int fd = -1;
+
+    (void)glob("/proc/[1-9]*/stat", GLOB_NOSORT, NULL, &files); /* NOLINT */
+    for (size_t i = 0; i < files.gl_pathc && fd < 0; i++) {
+        FILE *file = fopen(files.gl_pathv[i], "re");
+        int pid;
+        int parent;
+
+        if (file == NULL) {
+            continue;
+        }
+        /* The kernel has written the numbers. NOLINTNEXTLINE */
+        if (fscanf(file, "%d (" GATE_NAME ") %*c %d", &pid, &parent) == 2 &&
+            parent == client) {
+            fd = (int)syscall(SYS_pidfd_open, pid, 0);
+        }
+        (void)fclose(file);
+    }
+    globfree(&files);
+    return fd;
+}
+
 /* Parse the reply to the flush request. Returns false if it is an error
  * message. */
 static bool find_server(const char *reply, struct server *ret_server)
@@ -73,6 +109,7 @@ static bool find_server(const char *reply, struct server *ret_server)
     }
     if (stat("/proc/self/ns/pid", &own) == 0 && own.st_ino == namespace) {
         ret_server->fd = (int)syscall(SYS_pidfd_open, pid, 0);
+        ret_server->gate_fd = open_gate(pid);
     }
     return true;
 }
@@ -90,8 +127,8 @@ static bool save(const char *dir, struct server *ret_server)
         return true;
     }
     reply[n] = '\0';
-    ret_server->mount_major = root.stx_dev_major;
-    ret_server->mount_minor = root.stx_dev_minor;
+    ret_server->device = makedev(root.stx_dev_major, root.stx_dev_minor);
+    ret_server->bdi_fd = bdi_open(ret_server->device);
     if (find_server(reply, ret_server)) {
         return true;
     }
@@ -127,15 +164,38 @@ static int unmount(int argc, char **argv)
     return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SYSTEM;
 }
 
+static bool is_in_table(const struct server *server)
+{
+    FILE *table = fopen("/proc/self/mountinfo", "re");
+    bool is = false;
+    unsigned major;
+    unsigned minor;
+
+    if (table == NULL) {
+        return false;
+    }
+    /* The kernel has written the numbers. NOLINTNEXTLINE */
+    while (!is && fscanf(table, "%*u %*u %u:%u%*[^\n]", &major, &minor) == 2) {
+        is = makedev(major, minor) == server->device;
+    }
+    (void)fclose(table);
+    return is;
+}
+
+/* The gate keeps the filesystem until it has noticed its last unmount. */
+static void await_gate(const struct server *server)
+{
+    struct pollfd polled = { .fd = server->gate_fd, .events = POLLIN };
+
+    if (server->gate_fd >= 0 && !is_in_table(server)) {
+        (void)poll(&polled, 1, GATE_MS);
+    }
+}
+
 /* If the filesystem is also mounted elsewhere, its client keeps running. */
 static bool is_still_mounted(const struct server *server)
 {
-    char name[64];
-
-    (void)snprintf(name, sizeof name, "/sys/class/bdi/%u:%u%s",
-                   server->mount_major, server->mount_minor,
-                   server->mount_major != 0 ? "-fuseblk" : "");
-    return access(name, F_OK) == 0;
+    return bdi_exists(server->bdi_fd);
 }
 
 static void wait_for_end(const struct server *server)
@@ -146,10 +206,36 @@ static void wait_for_end(const struct server *server)
     }
 }
 
+/* The mount of a unit lies on a cover (fusefs/unit/cover.h). */
+static void remove_cover(const char *dir)
+{
+    FILE *table = fopen("/proc/self/mountinfo", "re");
+    struct statx root;
+    char *line = NULL;
+    size_t capacity = 0;
+    bool is_cover = false;
+
+    if (table == NULL) {
+        return;
+    }
+    if (statx(AT_FDCWD, dir, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &root) ==
+        0) {
+        while (!is_cover && getline(&line, &capacity, table) > 0) {
+            is_cover = strtoull(line, NULL, 10) == root.stx_mnt_id &&
+                       strstr(line, " - " MOUNTPOINT_COVER_TYPE " ") != NULL;
+        }
+    }
+    free(line);
+    (void)fclose(table);
+    if (is_cover) {
+        (void)umount2(dir, MNT_DETACH);
+    }
+}
+
 int main(int argc, char **argv)
 {
     struct arguments arguments;
-    struct server server = { .fd = -1 };
+    struct server server = { .fd = -1, .gate_fd = -1, .bdi_fd = -1 };
     int code;
 
     if (!parse_arguments(argc, argv, &arguments)) {
@@ -162,8 +248,14 @@ int main(int argc, char **argv)
         return EXIT_UMOUNT;
     }
     code = unmount(argc, argv);
+    if (code == 0) {
+        await_gate(&server);
+    }
     if (code == 0 && server.fd >= 0 && !is_still_mounted(&server)) {
         wait_for_end(&server);
+    }
+    if (code == 0) {
+        remove_cover(arguments.dir);
     }
     return code;
 }

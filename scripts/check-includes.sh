@@ -11,7 +11,7 @@ bad=0
 shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc+common/rpc/express+common/rpc/grpc,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health})
 library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,snapshot,feed,bulk,handover})
-mount=(fusefs/{ops,options,system,process,sleep,echo} fusefs/mount+fusefs/handover fusefs)
+mount=(fusefs/{ops,options,system,process,unit,sleep,echo} fusefs/mount+fusefs/handover fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,sts,lock,object,bucket,multipart,lifecycle,events} gateway)
 node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
@@ -67,7 +67,8 @@ layers "${shared[@]}" "${node[@]}"
 layers "${shared[@]}" "${library[@]}" "${commands[@]}" "${tool[@]}"
 layers "${shared[@]}" "${library[@]}" "${commands[@]}" "${transfer[@]}"
 layers "${shared[@]}" "${library[@]}" "${gateway[@]}" "${commands[@]}" "${tool[@]}" "${transfer[@]}" "${s3_commands[@]}"
-layers "${shared[@]}" cli "${driver[@]}"
+layers "${shared[@]}" "${library[@]}" cli "${driver[@]}"
+forbid '^csi/' 'client/' 'the driver reaches files only through a mount'
 complain "$(sources | grep -vE '^(tests|packaging)/' | xargs dirname | sort -u |
     grep -vxF "$(printf '%s\n' "${shared[@]}" "${library[@]}" "${mount[@]}" \
         "${gateway[@]}" "${node[@]}" "${commands[@]}" "${tool[@]}" "${transfer[@]}" "${s3_commands[@]}" \
@@ -76,7 +77,7 @@ complain "$(sources | grep -vE '^(tests|packaging)/' | xargs dirname | sort -u |
 forbid '^client/(data|file)/' '(proto|cluster)/' 'the file layer knows no messages'
 
 # Front ends, and the public headers of the client library, include no private one.
-public='client/((api|annotation)/[a-z_]+|ledger/(handover_marks|ledger|saved)'
+public='client/((api|annotation)/[a-z_]+|ledger/(handover_marks|journal_dir|ledger|ledger_journal|saved)'
 public+='|bulk/(bulk|bulk_change|bulk_data|changes|gather|inspect|light_client|op_queue|path_cache|tree))\.h'
 complain "$(sources | grep -E "^(fusefs/|gateway/|cli/|ctl/|transfer/|$public)" |
     xargs grep -HnE '^ *# *include *"client/' | grep -vE "\"$public\"" || true)" \
@@ -101,10 +102,10 @@ home 'cjose' '^(gateway/sts/web_token\.c|tests/)'
 home 'microhttpd' '^(common/metrics_http\.c|(tests/unit/)?gateway/http/|ctl/dashboard/web_server\.c)'
 home 'gnutls' '^gateway/http/exchange\.c'
 home 'expat' '^(gateway/protocol/xml_reader|transfer/store/s3_document)\.c'
-home 'curl' '^(gateway/events/webhook_client|gateway/sts/issuers|transfer/store/s3_client)\.c'
+home 'curl' '^(gateway/events/webhook_client|gateway/sts/issuers|tests/unit/gateway/sts/test_issuers|transfer/store/s3_client)\.c'
 home 'minizip' '^transfer/minio/export\.c'
 home 'libmount' '^fusefs/system/netdev\.c'
-home 'systemd' '^(storaged/(journal|notify_systemd)\.c|fusefs/(system/(manager|scope)|process/syslog_forwarder)\.c|tests/sim/)'
+home 'systemd' '^(storaged/(journal|notify_systemd)\.c|fusefs/(system/(manager|manager_unit|scope)|process/syslog_forwarder|sleep/sleep_notice)\.c|tests/sim/)'
 home 'fuse' '^(fusefs/|tests/bench/(hdd|limit))'
 home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/log/raft_log|tests/)'
 home 'raft\.h' '^storaged/raft/'

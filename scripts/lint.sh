@@ -5,21 +5,37 @@
 #
 #   scripts/lint.sh [--quick] [--no-build]
 #
-#   --quick       the same checks, but the analyser follows fewer paths
+#   --quick       shellcheck, cppcheck and clang-tidy check only what has changed since the last
+#                 release, and the analyser follows fewer paths
 #   --no-build    leave build/ alone, and so omit the comparison of docs/reference/ with the programs
 set -eu -o pipefail
 cd "$(dirname "$0")/.."
+top=$PWD
+# shellcheck source=tests/releases/releases.bash
+. tests/releases/releases.bash
 
 # Nearly all of the time goes to the analyser. With a third of its usual budget for a function it
 # takes half as long, and of errors that were planted to compare it finds the same ones.
-max_nodes=75000 builds=true
+max_nodes=75000 builds=true since=
 for option in "$@"; do
     case $option in
-    --quick) max_nodes=4000 ;;
+    --quick) max_nodes=4000 since=$(commit_of "$newest_release") ;;
     --no-build) builds=false ;;
     *) echo "usage: scripts/lint.sh [--quick] [--no-build]" >&2 && exit 1 ;;
     esac
 done
+
+# With other rules, or without that commit, all files are new.
+[ -z "$since" ] || git diff --quiet "$since" -- .clang-tidy 2>/dev/null || since=
+
+# only_new: filters paths. A source also counts as changed if its header has.
+only_new() {
+    if [ -z "$since" ]; then
+        cat
+    else
+        grep -xFf <({ git diff --name-only "$since" && git ls-files -o --exclude-standard; } | sed 's/\.h$/.c/') || true
+    fi
+}
 
 # checked PATHSPEC...: the matching files that are not exempt
 checked() {
@@ -47,7 +63,7 @@ echo "lint: format"
 scripts/format.sh --check
 echo "lint: shell"
 git ls-files -co --exclude-standard scripts tests .ci packaging/{archive,systemd} | xargs grep -lE '^#!/bin/(ba)?sh' |
-    xargs -P "$(nproc)" -n 16 shellcheck -x -S warning
+    only_new | xargs -r -P "$(nproc)" -n 16 shellcheck -x -S warning
 echo "lint: python"
 python_files | xargs -r flake8
 python_files | sed '/^tests\//d' | xargs -r mypy --strict --scripts-are-modules --no-error-summary --cache-dir=/dev/null
@@ -58,18 +74,18 @@ dir=build-lint
 git ls-files '*.proto' | sed 's/proto$/pb-c.h/' | xargs ninja -C $dir --quiet
 
 echo "lint: cppcheck" # Debian 12's knows no later standard than C11, but parses these sources
-cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
-    --enable=warning,performance,portability --library=posix \
+git ls-files -co --exclude-standard '*.c' ':!tests' ':!packaging' | only_new | xargs -r cppcheck --quiet --std=c11 --error-exitcode=1 \
+    --inline-suppr -j "$(nproc)" --enable=warning,performance,portability --library=posix \
     --suppress=missingIncludeSystem --suppress=unknownMacro --suppress='*:*.pb-c.h' \
     --suppress=readdirCalled `# glibc's is safe on streams of one's own` \
     --suppress=getcontextCalled --suppress=makecontextCalled `# glibc keeps them` \
     --include="/usr/include/$(uname -m)-linux-gnu/sys/queue.h" \
-    -D_GNU_SOURCE -I. -I$dir common proto cluster client fusefs gateway storaged cli ctl transfer csi
+    -D_GNU_SOURCE -I. -I$dir
 
 echo "lint: clang-tidy"
 tidy=(clang-tidy-22 --quiet -p "$dir"
     --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang "--extra-arg=max-nodes=$max_nodes")
 # Otherwise it prepares thousands of corrections of generated names for each file, and then discards them.
 echo 'Checks: "-*"' >$dir/proto/.clang-tidy
-checked '*.c' | xargs -P "$(nproc)" -n 16 "${tidy[@]}" 2>/dev/null
+checked '*.c' | only_new | xargs -r -P "$(nproc)" -n 16 "${tidy[@]}" 2>/dev/null
 echo "lint: clean"

@@ -18,6 +18,7 @@
 #include "common/disk_outages.h"
 #include "common/log.h"
 #include "common/metrics_http.h"
+#include "common/rpc/express/express_accept.h"
 #include "common/rpc/express/express_budget.h"
 #include "common/rpc/grpc/rpc_accept.h"
 #include "common/rpc/grpc/rpc_self_check.h"
@@ -543,6 +544,7 @@ static int run(const struct process *process,
     } else {
         log_set_level(options.log_level);
         express_budget_enable(options.express);
+        express_accept_locally(true);
         status = command->action == DAEMON_RECOVER
                      ? recover_node(&options, map, command)
                      : run_within_budget(process, &options, map);

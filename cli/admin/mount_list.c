@@ -36,11 +36,12 @@ static int complete(Gabion__MountInfo *mount)
     return 0;
 }
 
-int mount_list_fetch(struct rpc_client *rpc,
-                     const struct cluster_map *map,
-                     int64_t deadline_ms,
-                     Gabion__ListMountsReply **ret_list,
-                     struct errmsg *msg)
+static int fetch(struct rpc_client *rpc,
+                 const struct cluster_map *map,
+                 int64_t deadline_ms,
+                 bool lists_dormant,
+                 Gabion__ListMountsReply **ret_list,
+                 struct errmsg *msg)
 {
     uint32_t replier = 0;
     struct stub_route leader = TO_LEADER(rpc, map, .deadline_ms = deadline_ms,
@@ -49,7 +50,9 @@ int mount_list_fetch(struct rpc_client *rpc,
     int rc = map_change_check_level(map, msg);
 
     if (rc == 0) {
-        rc = call_list_mounts(leader, &LIST_MOUNTS_REQUEST(), &list);
+        rc = call_list_mounts(
+            leader, &LIST_MOUNTS_REQUEST(.lists_dormant = lists_dormant),
+            &list);
         if (replier == 0) {
             map_change_explain(rc, "list the mounts", msg);
         }
@@ -68,6 +71,24 @@ int mount_list_fetch(struct rpc_client *rpc,
     return 0;
 }
 
+int mount_list_fetch(struct rpc_client *rpc,
+                     const struct cluster_map *map,
+                     int64_t deadline_ms,
+                     Gabion__ListMountsReply **ret_list,
+                     struct errmsg *msg)
+{
+    return fetch(rpc, map, deadline_ms, false, ret_list, msg);
+}
+
+int mount_list_fetch_all(struct rpc_client *rpc,
+                         const struct cluster_map *map,
+                         int64_t deadline_ms,
+                         Gabion__ListMountsReply **ret_list,
+                         struct errmsg *msg)
+{
+    return fetch(rpc, map, deadline_ms, true, ret_list, msg);
+}
+
 const char *mount_list_kind(const Gabion__MountInfo *mount)
 {
     switch (mount->report->kind) {
@@ -84,6 +105,9 @@ static const char *state_of(const Gabion__MountInfo *mount)
 {
     if (mount->evicted) {
         return "evicted";
+    }
+    if (mount->is_dormant) {
+        return "dormant";
     }
     return mount->idle_ms >= UNRESPONSIVE_MS ? "unresponsive" : "active";
 }

@@ -25,6 +25,13 @@ MUST_CHECK int mount_list_fetch(struct rpc_client *rpc,
                                 Gabion__ListMountsReply **ret_list,
                                 struct errmsg *msg);
 
+/* As mount_list_fetch(), which omits dormant mounts, but with them. */
+MUST_CHECK int mount_list_fetch_all(struct rpc_client *rpc,
+                                    const struct cluster_map *map,
+                                    int64_t deadline_ms,
+                                    Gabion__ListMountsReply **ret_list,
+                                    struct errmsg *msg);
+
 /* "mount", "s3" or "unknown". */
 const char *mount_list_kind(const Gabion__MountInfo *mount);
 

@@ -282,6 +282,15 @@ int s3_identity_check(const struct cluster_map *map,
     return prepare(map, name, identity, &stored, msg);
 }
 
+size_t s3_identity_size(Gabion__S3Identity *identity)
+{
+    struct stored_user stored;
+
+    return encode(identity, &stored) == 0 && stored.user.identity != NULL
+               ? gabion__s3_identity__get_packed_size(identity)
+               : 0;
+}
+
 int s3_identity_save(const struct tree_call *call,
                      const struct cluster_client_entry *client,
                      Gabion__S3Identity *identity,

@@ -55,6 +55,9 @@ MUST_CHECK int s3_identity_check(const struct cluster_map *map,
                                  Gabion__S3Identity *identity,
                                  struct errmsg *msg);
 
+/* The bytes that `identity` would take of CLUSTER_S3_TOTAL_SIZE_MAX. */
+size_t s3_identity_size(Gabion__S3Identity *identity);
+
 /* Give a client an identity, or with NULL, revoke its S3 access. `client` is
  * its entry in the map, or a copy with another `uid`, `gid` or `owns_client`.
  *

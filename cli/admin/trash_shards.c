@@ -30,6 +30,10 @@ static int send_when_migrated(struct stub_route route,
         view->msg->text[0] = '\0';
         rc = route.send(route, method, request, ret_reply);
     } while (rc == -EOPNOTSUPP && backoff_wait(&backoff) == 0);
+    if (rc == -EACCES && method == &rpc_meta_trash) {
+        errmsg_set(view->msg, "only administrators may change the rules of the "
+                              "trash, or delete its entries");
+    }
     return rc;
 }
 
@@ -197,7 +201,8 @@ int trash_view_query(struct trash_view *view,
         drop_pages(pages, n_earlier);
         rc = query_shards(view, request, pages);
     } while (light_client_follows(&view->client, rc));
-    return rc;
+    return tree_path_explain_refusal(view->call->rpc, view->client.map,
+                                     "the trash", rc, view->msg);
 }
 
 int trash_view_read(struct trash_view *view,

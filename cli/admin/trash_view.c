@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cli/local_mount.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/trash_key.h"
 #include "cluster/snapshot/cluster_pause.h"
@@ -15,6 +16,11 @@
 #include "common/feature.h"
 #include "common/sorted.h"
 #include "common/text/path.h"
+#include "common/thread/backoff.h"
+
+/* A shard examines a new entry within seconds. */
+#define DATING_MS      10000
+#define DATING_POLL_MS 300
 
 /* A directory, in the tree or in the trash, and its name. */
 struct directory {
@@ -22,6 +28,11 @@ struct directory {
     uint64_t parent;
     char name[];
 };
+
+static bool is_confined(const struct trash_view *view)
+{
+    return view->own.path[0] != '\0';
+}
 
 int trash_view_fail(const struct trash_view *view, int rc)
 {
@@ -90,7 +101,7 @@ static int name_directory(struct trash_view *view, uint64_t ino)
     (void)snprintf(lost, sizeof lost, "lost+found/%" PRIu64,
                    ino_to_st_ino(ino));
     return rc != 0 ? rc
-                   : note_name(view, ino, FILESYSTEM_ROOT,
+                   : note_name(view, ino, view->own.ino,
                                (ProtobufCBinaryData){ strlen(lost),
                                                       (uint8_t *)lost });
 }
@@ -115,7 +126,7 @@ static int find_path(struct trash_view *view, struct trash_item *item)
     size_t depth = 0;
     int rc = prepend(&item->path, (const char *)name.data, name.len);
 
-    while (rc == 0 && ino != FILESYSTEM_ROOT) {
+    while (rc == 0 && ino != view->own.ino) {
         const struct directory *directory = find_directory(view, ino);
 
         if (directory == NULL) {
@@ -127,7 +138,10 @@ static int find_path(struct trash_view *view, struct trash_item *item)
             ino = directory->parent;
         }
     }
-    return rc;
+    return rc == 0 && is_confined(view)
+               ? prepend(&item->path, view->own.path + 1,
+                         strlen(view->own.path + 1))
+               : rc;
 }
 
 /* ----------------------------------------------------------- one subtree */
@@ -139,6 +153,9 @@ static int find_path(struct trash_view *view, struct trash_item *item)
 /* Costs, in entries of the trash that could be read instead. */
 #define LISTING_COST 32u
 #define FREE_COST    1024u
+
+/* What a confined client takes for the size of the whole trash. */
+#define ASSUMED_TOTAL 16384u
 
 struct level {
     struct stop {
@@ -242,7 +259,7 @@ static int read_removed(struct walk *walk, const struct stop *stops, size_t n)
     }
     rc = trash_view_query(walk->view, request, pages);
     arena_close(&arena);
-    walk->total = 0;
+    walk->total = is_confined(walk->view) ? ASSUMED_TOTAL : 0;
     for (size_t i = first_page; rc == 0 && i < pages->n; i++) {
         rc = visit_page(walk, pages->pages[i]);
     }
@@ -275,14 +292,16 @@ static int descend(struct walk *walk)
 static int walk_to_top(struct trash_view *view)
 {
     struct walk walk = { .view = view };
-    char *rest = view->top.path + 1;
+    char *rest = view->top.path + strlen(view->own.path);
     int rc;
 
     /* No walk leads to an entry whose directory has left the trash. */
-    if (*rest == '\0' || path_is_within(view->top.path, "/lost+found")) {
+    if (rest[0] == '\0' || rest[1] == '\0' ||
+        path_is_within(rest, "/lost+found")) {
         return -E2BIG;
     }
-    rc = add_stop(&walk.next, FILESYSTEM_ROOT, true);
+    rest++;
+    rc = add_stop(&walk.next, view->own.ino, true);
     while (rc == 0 && walk.next.n > 0) {
         walk.name =
             (ProtobufCBinaryData){ strcspn(rest, "/"), (uint8_t *)rest };
@@ -311,6 +330,8 @@ static int add_item(struct trash_view *view, Gabion__TrashEntry *entry)
     if (rc == 0 && entry->until_ms == 0) {
         rc = trash_rules_keep(&view->rules, entry, &item.keep_s);
         if (item.keep_s == 0) {
+            view->first_undated_ns =
+                MIN(view->first_undated_ns, entry->removed_ns);
             return rc; /* its shard is about to delete it */
         }
     }
@@ -366,11 +387,12 @@ static void unload(struct trash_view *view)
     trash_rules_close(&view->rules);
 }
 
-int trash_view_load(struct trash_view *view)
+static int load(struct trash_view *view)
 {
     int rc;
 
     unload(view);
+    view->first_undated_ns = INT64_MAX;
     rc = walk_to_top(view);
     if (rc == -E2BIG) {
         trash_pages_close(&view->entries);
@@ -383,6 +405,22 @@ int trash_view_load(struct trash_view *view)
         rc = visit_entries(view, add_item);
     }
     SORT(view->items, view->n_items, by_path);
+    return rc;
+}
+
+/* A confined client cannot read a rule above its directory. It waits until the
+ * shards have dated or deleted the entries that such a rule may keep. */
+int trash_view_load(struct trash_view *view)
+{
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + DATING_MS, DATING_POLL_MS);
+    int64_t began_ns = clock_real_ns();
+    int rc;
+
+    do {
+        rc = load(view);
+    } while (rc == 0 && is_confined(view) &&
+             view->first_undated_ns <= began_ns && backoff_wait(&backoff) == 0);
     return trash_view_fail(view, rc);
 }
 
@@ -423,15 +461,29 @@ void trash_view_init(struct trash_view *view,
     *view = (struct trash_view){
         .call = call,
         .msg = msg,
+        .own = tree_path_top(call->rpc, call->map),
         .client = { .rpc = call->rpc,
                     .map = call->map,
                     .msg = msg,
-                    .is_undo = true },
+                    .is_undo = !tree_path_is_client(call->rpc) },
         .since_ns = INT64_MIN,
         .before_ns = INT64_MAX,
         .rules = { .route = trash_view_to_inode(view, 0) },
     };
     progress_init(&view->progress, call->progress);
+}
+
+/* Only an administrator can make all mounts commit their removals. A client
+ * does that for the mount of the operand, or else of the working directory. */
+static int flush_mounts(const struct tree_call *call, struct errmsg *msg)
+{
+    if (!tree_path_is_client(call->rpc)) {
+        return cluster_pause_flush(call->rpc, call->map, msg);
+    }
+    if (call->n_operands == 0 || !local_mount_sync(call->operands[0])) {
+        (void)local_mount_sync(".");
+    }
+    return 0;
 }
 
 int trash_view_open(struct trash_view *view,
@@ -451,11 +503,11 @@ int trash_view_open(struct trash_view *view,
                    FEATURE_LEVEL_TRASH);
         return -EOPNOTSUPP;
     }
-    rc = cluster_pause_flush(call->rpc, call->map, msg);
+    rc = flush_mounts(call, msg);
     if (rc == 0) {
-        rc = tree_path_find(call->rpc, call->map,
-                            call->n_operands > 0 ? call->operands[0] : "/",
-                            &view->top, msg);
+        rc = tree_path_find_listed(
+            call->rpc, call->map,
+            call->n_operands > 0 ? call->operands[0] : NULL, &view->top, msg);
     }
     if (rc == 0) {
         msg->text[0] = '\0';

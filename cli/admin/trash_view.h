@@ -24,6 +24,7 @@ struct trash_pages {
 struct trash_view {
     const struct tree_call *call; /* borrowed */
     struct errmsg *msg;           /* borrowed */
+    struct tree_top own;          /* nothing above it is visible */
     struct tree_path top;         /* the first operand */
     int64_t since_ns, before_ns;  /* the options of these names */
     struct light_client client;
@@ -34,6 +35,7 @@ struct trash_view {
     struct trash_item *items; /* owned */
     size_t n_items;
     struct trash_pages entries;
+    int64_t first_undated_ns; /* private: of those that no known rule keeps */
     struct hash_table directories; /* owned; private */
 };
 

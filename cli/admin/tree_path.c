@@ -11,6 +11,8 @@
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/config.h"
+#include "common/feature.h"
+#include "common/rpc/rpc_client_role.h"
 #include "common/text/path.h"
 #include "proto/wire.h"
 
@@ -58,36 +60,59 @@ static int descend_from(struct light_client *light,
     return rc;
 }
 
+bool tree_path_is_client(struct rpc_client *rpc)
+{
+    struct role role;
+
+    return rpc_client_role(rpc, &role) && role.kind == ROLE_CLIENT;
+}
+
+struct tree_top tree_path_top(struct rpc_client *rpc,
+                              const struct cluster_map *map)
+{
+    struct role role;
+    const struct cluster_client_entry *client =
+        rpc_client_role(rpc, &role) && role.kind == ROLE_CLIENT
+            ? cluster_map_client(map, role.id)
+            : NULL;
+
+    return client != NULL && client->confines.number != 0 &&
+                   client->confines.path[0] != '\0'
+               ? (struct tree_top){ client->confines.path,
+                                    client->confines.root }
+               : (struct tree_top){ "", FILESYSTEM_ROOT };
+}
+
+int tree_path_explain_refusal(struct rpc_client *rpc,
+                              const struct cluster_map *map,
+                              const char *what,
+                              int rc,
+                              struct errmsg *msg)
+{
+    if (rc == -EACCES && map->feature_level < FEATURE_LEVEL_DORMANCY &&
+        tree_path_is_client(rpc)) {
+        errmsg_set(msg,
+                   "a client can see %s only after all nodes are upgraded: "
+                   "until then, use an administrator's identity",
+                   what);
+    }
+    return rc;
+}
+
+/* A confined client cannot look up the ancestors of its directory. */
 int tree_path_descend(struct light_client *light,
                       const char *path,
                       struct tree_path *ret_found)
 {
-    return descend_from(light, FILESYSTEM_ROOT, 0, path, ret_found);
-}
+    const struct tree_top top = tree_path_top(light->rpc, light->map);
 
-/* A confined client cannot look up the ancestors of its directory. */
-static int descend_as(struct light_client *light,
-                      const struct role *role,
-                      const char *path,
-                      struct tree_path *ret_found)
-{
-    const struct cluster_client_entry *client =
-        role != NULL && role->kind == ROLE_CLIENT
-            ? cluster_map_client(light->map, role->id)
-            : NULL;
-    const struct cluster_restrictions *own =
-        client != NULL ? &client->confines : NULL;
-
-    if (own == NULL || own->number == 0 || own->path[0] == '\0') {
-        return tree_path_descend(light, path, ret_found);
-    }
-    if (!path_is_within(path, own->path)) {
+    if (top.path[0] != '\0' && !path_is_within(path, top.path)) {
         errmsg_set(light->msg,
                    "this client is confined to %s, and cannot read %s",
-                   own->path, path);
+                   top.path, path);
         return -EACCES;
     }
-    return descend_from(light, own->root, strlen(own->path), path, ret_found);
+    return descend_from(light, top.ino, strlen(top.path), path, ret_found);
 }
 
 /* Whether the nodes in the source of a mount belong to another cluster. */
@@ -128,32 +153,25 @@ static bool is_other_directory(const char *operand, uint64_t ino)
            st.st_ino != ino && st.st_ino != ino_to_st_ino(ino);
 }
 
-int tree_path_find(struct rpc_client *rpc,
-                   const struct cluster_map *map,
-                   const char *operand,
-                   struct tree_path *ret_path,
-                   struct errmsg *msg)
+static int find(struct rpc_client *rpc,
+                const struct cluster_map *map,
+                const char *operand,
+                bool is_listed,
+                struct tree_path *ret_path,
+                struct errmsg *msg)
 {
-    return tree_path_find_as(NULL, rpc, map, operand, ret_path, msg);
-}
-
-int tree_path_find_as(const struct role *role,
-                      struct rpc_client *rpc,
-                      const struct cluster_map *map,
-                      const char *operand,
-                      struct tree_path *ret_path,
-                      struct errmsg *msg)
-{
+    const char *top = tree_path_top(rpc, map).path;
     struct light_client light = { .rpc = rpc, .map = map, .msg = msg };
     struct local_path local;
     int rc = local_path_translate(operand, &local, msg);
 
     if (rc == 0) {
-        rc = descend_as(&light, role, local.path, ret_path);
+        is_listed &= top[0] != '\0' && strcmp(local.path, "/") == 0;
+        rc = tree_path_descend(&light, is_listed ? top : local.path, ret_path);
     }
     if (rc == 0 && local.hosts[0] != '\0' &&
         (is_other_cluster(&light, local.hosts) ||
-         (!S_ISLNK(ret_path->type) &&
+         (!is_listed && !S_ISLNK(ret_path->type) &&
           is_other_directory(operand, ret_path->ino)))) {
         errmsg_set(msg,
                    "%s is mounted from %s, and may not be %s of this cluster: "
@@ -164,6 +182,30 @@ int tree_path_find_as(const struct role *role,
     }
     light_client_close(&light);
     return rc;
+}
+
+int tree_path_find(struct rpc_client *rpc,
+                   const struct cluster_map *map,
+                   const char *operand,
+                   struct tree_path *ret_path,
+                   struct errmsg *msg)
+{
+    return find(rpc, map, operand, false, ret_path, msg);
+}
+
+int tree_path_find_listed(struct rpc_client *rpc,
+                          const struct cluster_map *map,
+                          const char *operand,
+                          struct tree_path *ret_path,
+                          struct errmsg *msg)
+{
+    const struct tree_top top = tree_path_top(rpc, map);
+    struct light_client light = { .rpc = rpc, .map = map, .msg = msg };
+
+    return operand != NULL
+               ? find(rpc, map, operand, true, ret_path, msg)
+               : descend_from(&light, top.ino, strlen(top.path),
+                              top.path[0] != '\0' ? top.path : "/", ret_path);
 }
 
 int tree_path_resolve(struct rpc_client *rpc,
@@ -244,19 +286,24 @@ int tree_path_of(struct rpc_client *rpc,
                  struct errmsg *msg)
 {
     struct light_client light = { .rpc = rpc, .map = map, .msg = msg };
+    const struct tree_top top = tree_path_top(rpc, map);
+    const char *top_path = top.path[0] != '\0' ? top.path : "/";
+    bool has_hint = hint != NULL && directory != top.ino &&
+                    (top.path[0] == '\0' || path_is_within(hint, top.path));
     struct naming naming = { directory, ret_path };
     struct tree_path found;
-    int rc = tree_path_descend(
-        &light, hint != NULL && directory != FILESYSTEM_ROOT ? hint : "/",
-        &found);
+    int rc = tree_path_descend(&light, has_hint ? hint : top_path, &found);
 
     if (rc == 0 && found.ino == directory) {
         memcpy(ret_path, found.path, PATH_MAX);
     } else {
         ret_path[0] = '\0';
         rc = rc == -ENOTDIR ? 0 : rc;
-        while (rc == 0 && naming.ino != FILESYSTEM_ROOT) {
+        while (rc == 0 && naming.ino != top.ino) {
             rc = ascend(&light, &naming);
+        }
+        if (rc == 0 && top.path[0] != '\0') {
+            rc = prepend(ret_path, wire_text(top.path + 1));
         }
     }
     light_client_close(&light);

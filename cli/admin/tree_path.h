@@ -25,25 +25,44 @@ struct tree_path {
     size_t directory_length; /* of its part of `path`; 0 for the root */
 };
 
+/* The highest directory that the caller may access. */
+struct tree_top {
+    const char *path; /* borrowed from the map; "" for the root */
+    uint64_t ino;
+};
+
+struct tree_top tree_path_top(struct rpc_client *rpc,
+                              const struct cluster_map *map);
+
+/* Whether the caller is a client, and so may not administer the cluster. */
+bool tree_path_is_client(struct rpc_client *rpc);
+
+/* Return `rc`. If it may be the refusal of a client by a node of an earlier
+ * release, describe that. `what` is the thing that the client has asked for. */
+int tree_path_explain_refusal(struct rpc_client *rpc,
+                              const struct cluster_map *map,
+                              const char *what,
+                              int rc,
+                              struct errmsg *msg);
+
 /* Look up `operand` as far as it exists.
  *
  * Errors, described in `msg`: -EINVAL it is relative and not on a mount; -EXDEV
- * its mount shows another cluster or directory; -ENAMETOOLONG; -ENOTDIR; those
- * of light_client.h */
+ * its mount shows another cluster or directory; -ENAMETOOLONG; -ENOTDIR;
+ * -EACCES it is outside tree_path_top(); those of light_client.h */
 MUST_CHECK int tree_path_find(struct rpc_client *rpc,
                               const struct cluster_map *map,
                               const char *operand,
                               struct tree_path *ret_path,
                               struct errmsg *msg);
 
-/* Like tree_path_find(), for a caller that may be a confined client. `role` is
- * NULL without TLS. Errors: also -EACCES the path is outside its directory */
-MUST_CHECK int tree_path_find_as(const struct role *role,
-                                 struct rpc_client *rpc,
-                                 const struct cluster_map *map,
-                                 const char *operand,
-                                 struct tree_path *ret_path,
-                                 struct errmsg *msg);
+/* Like tree_path_find(), for a command that lists what is below the path. NULL
+ * and the root stand for tree_path_top(). */
+MUST_CHECK int tree_path_find_listed(struct rpc_client *rpc,
+                                     const struct cluster_map *map,
+                                     const char *operand,
+                                     struct tree_path *ret_path,
+                                     struct errmsg *msg);
 
 /* Like tree_path_find(), for a normalized path from the filesystem's root. */
 MUST_CHECK int tree_path_descend(struct light_client *light,

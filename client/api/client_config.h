@@ -56,6 +56,9 @@ struct client_config {
     enum option_atime atime;
     bool nodiratime; /* no access times for directories */
     bool read_only;
+    /* `subdir` must exist, but the root is the highest directory that the
+     * identity may access. */
+    bool serves_top;
     bool sync_data; /* every write is durable on return */
     /* Whole-file changes have Op.manages_retention. Only for administrators. */
     bool manages_retention;

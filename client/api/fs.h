@@ -232,6 +232,9 @@ MUST_CHECK int fs_getattr(struct client *client,
 #define FS_SET_MTIME     0x020u
 #define FS_SET_ATIME_NOW 0x080u /* the current time instead of `atime` */
 #define FS_SET_MTIME_NOW 0x100u /* the current time instead of `mtime` */
+/* Alone: only update the ctime. Unless the caller `keeps_setid`, also clear the
+ * set-ID bits, which needs the owner. That is chown(2) with -1 for both IDs. */
+#define FS_SET_CTIME 0x400u
 
 struct fs_setattr {
     unsigned valid; /* FS_SET_*: which members apply */

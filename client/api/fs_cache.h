@@ -72,6 +72,10 @@ struct fs_cache_name {
     const char *name; /* borrowed */
     uint32_t thread;  /* that makes the call; 0: unknown */
     system_call_probe *probe;
+    /* Called with the inode that has the name, or 0, before anything is
+     * recorded. Its error becomes that of the lookup. May be NULL. */
+    int (*check)(void *context, uint64_t ino);
+    void *context; /* for `check` */
 };
 
 /* fs_lookup() for the kernel. If `*ret_is_alias` is set, it must take the entry
@@ -198,6 +202,12 @@ void fs_cache_write_mapped(struct client *client,
  * caller must not hold up any other request. Errors: -ENOMEM */
 MUST_CHECK int fs_cache_write_all_mapped(struct client *client);
 
+/* List the files of which the kernel may have pages that a mapping has changed.
+ * The caller frees `*ret_inos`, also after an error. Errors: -ENOMEM */
+MUST_CHECK int fs_cache_list_stored(struct client *client,
+                                    uint64_t **ret_inos,
+                                    size_t *ret_n);
+
 /* A read or write by the cache. Its flags replace those of fs_open(), which
  * fcntl(2) may have changed since. */
 struct fs_io {
@@ -209,9 +219,12 @@ struct fs_io {
     bool is_writeback; /* a write of dirty pages, of any open file */
     bool ignores_quotas;
     bool is_append;
-    /* An append that may be a part of a longer one. No other client appends
-     * before the next part, provided that it comes within a second. */
+    /* A write that may be a part of a longer one. If it appends, no other
+     * client does before the next part, provided that comes within a second. */
     bool may_continue;
+    /* Shows whether the flags of pwritev2(2) overrule `is_append`. Called only
+     * if that would move the data. May be NULL. */
+    system_call_probe *probe;
 };
 
 /* pread(2). The result is in `view`, which must be empty. It may refer

@@ -118,9 +118,20 @@ MUST_CHECK int fs_resume(struct client *client,
  * record. */
 void fs_adopt(struct client *client, uint64_t ino);
 
-/* Send the changes that a crash has left to their shards, until the thread is
- * interrupted. The rest stays pending. */
-void fs_send_recovered(struct client *client);
+/* Apply the changes of a journal, which may be older than what the cluster has
+ * (docs/design/handover.md). The client must be new, and its ledger must have
+ * the journal's records and id. `saved` is from ledger_read(), and is modified.
+ * The changes below `settled` are done.
+ *
+ * On success, each change has been applied, now or earlier, or has conflicted
+ * with another client's. After an error, which `msg` describes, the replay may
+ * be repeated by another client. This one only serves to be disconnected.
+ * Errors: -ENOTRECOVERABLE a shard has forgotten what it has applied; -EPERM
+ * the journal is another client's; those of committing data */
+MUST_CHECK int fs_replay(struct client *client,
+                         Gabion__SavedMount *saved,
+                         uint64_t settled,
+                         struct errmsg *msg);
 
 /* Whether the inode has lost changes that no fsync(2) has reported. */
 bool fs_has_loss(struct client *client, uint64_t ino);

@@ -18,9 +18,6 @@ struct fs_known {
     struct stat stat; /* the last known attributes, without pending changes */
 };
 
-/* Enable fs_known_at() and `has_name`, before any inode is known. */
-void fs_known_index_names(struct client *client);
-
 /* Returns whether the inode is known. `ret_known` may be NULL. */
 bool fs_known_get(struct client *client,
                   uint64_t ino,
@@ -43,6 +40,27 @@ uint64_t fs_known_st_ino(const struct client *client, uint64_t ino);
 
 /* The known inode that has this name, or 0. */
 uint64_t fs_known_at(struct client *client, uint64_t parent, const char *name);
+
+/* That inode if it is a directory, and 0 after fs_known_let_go(). */
+uint64_t fs_known_directory_at(struct client *client,
+                               uint64_t parent,
+                               const char *name);
+
+/* Record that the cache may drop its entry of the name. Until then, listings
+ * give the cache no other inode in place of a directory. */
+void fs_known_let_go(struct client *client, uint64_t parent, const char *name);
+
+/* The path of a directory by the recorded names, with a slash after each. */
+void fs_known_path(struct client *client,
+                   uint64_t ino,
+                   char ret_path[PATH_MAX]);
+
+/* Get an entry, with a reference, for the reply to a lookup that is in
+ * progress. The cache will discard its attributes, which may be outdated.
+ * Returns false if the inode is unknown. */
+bool fs_known_repeat_entry(struct client *client,
+                           uint64_t ino,
+                           struct fs_entry *ret_entry);
 
 /* List the known inodes, and perhaps others. The caller frees `*ret_inos`.
  * Errors: -ENOMEM */

@@ -1,8 +1,9 @@
 /* The request with which a command learns the options of a running mount.
  *
- * getxattr(2) of OPTIONS_REQUEST_XATTR on the root of the mount returns a line
- * NAME=VALUE for each option, in which a flag is 0 or 1. Mounts of 0.5.0 and
- * earlier have no such attribute. */
+ * getxattr(2) of OPTIONS_REQUEST_XATTR on the mount point returns a line
+ * NAME=VALUE for each option, in which a flag is 0 or 1. Further lines tell
+ * other mounts whether they can share the client. A client of 0.6.0 lacks
+ * those, and replies only at the root of its filesystem. */
 #pragma once
 
 #include <string.h>
@@ -30,4 +31,15 @@ static inline bool options_request_is_set(const char *reply, const char *name)
     const char *value = options_request_find(reply, name);
 
     return value != NULL && *value == '1';
+}
+
+/* Whether the reply has the option, with exactly this value. */
+static inline bool options_request_is(const char *reply,
+                                      const char *name,
+                                      const char *expected)
+{
+    const char *value = options_request_find(reply, name);
+
+    return value != NULL && strcspn(value, "\n") == strlen(expected) &&
+           strncmp(value, expected, strlen(expected)) == 0;
 }

@@ -9,6 +9,10 @@ enum system_call_kind {
     SYSTEM_CALL_CREATE, /* mkdir, mknod, symlink, link, bind; not open */
     SYSTEM_CALL_SYNC,   /* sync(2), but not syncfs(2) */
     SYSTEM_CALL_SEEK,
+    SYSTEM_CALL_CHOWN,
+    SYSTEM_CALL_WRITE,     /* write(2) and the like, without the next two */
+    SYSTEM_CALL_APPEND,    /* pwritev2(2) with RWF_APPEND */
+    SYSTEM_CALL_OVERWRITE, /* pwritev2(2) with RWF_NOAPPEND */
     SYSTEM_CALL_OTHER,
 };
 

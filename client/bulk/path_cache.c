@@ -65,6 +65,25 @@ static int add_entry(void *context,
     return 0;
 }
 
+void path_cache_confine(struct path_cache *cache,
+                        const char *path,
+                        uint64_t ino)
+{
+    struct path_node *node = &cache->root;
+
+    assert(node->children == NULL);
+    while (path[0] != '\0') {
+        size_t size = strcspn(++path, "/");
+
+        node->is_listed = true;
+        (void)get_child(cache, node, path, size, &node);
+        path += size;
+        node->attr =
+            (Gabion__Attr){ .ino = path[0] == '\0' ? ino : FILESYSTEM_ROOT,
+                            .mode = S_IFDIR };
+    }
+}
+
 int path_cache_find(struct path_cache *cache,
                     const char *path,
                     bool lists,

@@ -27,6 +27,12 @@ struct path_cache {
 
 void path_cache_close(struct path_cache *cache);
 
+/* For a confined client, before the first use: `path` leads to `ino`. The
+ * directories above that, which it cannot read, seem to have nothing else. */
+void path_cache_confine(struct path_cache *cache,
+                        const char *path,
+                        uint64_t ino);
+
 /* Get the node of an absolute path, also if that does not exist. `lists` reads
  * its whole directory at once. */
 MUST_CHECK int path_cache_find(struct path_cache *cache,

@@ -32,6 +32,10 @@
 #define SEEDS_AFTER_MS 3000
 #define SEED_MS        1000
 
+/* A refusal counts once no node has replied for this long, because one node may
+ * merely have an old map. */
+#define REFUSAL_AFTER_MS 3000
+
 /* How long the watch relies on map_watch_announce() after a call: longer
  * than the time between heartbeats. */
 #define ANNOUNCED_MS 7000
@@ -64,6 +68,7 @@ struct map_watch {
     uint64_t announced CACHED; /* the highest version announced */
     int64_t announced_until_ms CACHED; /* see ANNOUNCED_MS */
     pthread_cond_t replied; /* signaled when last_replied grows, and on stop */
+    struct errmsg refusal CACHED; /* see map_watch_is_refused() */
     struct arena arena CACHED;
     const char **seeds CACHED; /* in the arena */
     size_t n_seeds CACHED;
@@ -212,10 +217,14 @@ static int64_t poll_map(void *context)
     } else if (rc == -ECANCELED) {
         delay_ms = 0;
     }
+    LOCK_GUARD(&watch->lock);
     if (rc == 0 || rc == -EAGAIN) {
-        LOCK_GUARD(&watch->lock);
         watch->last_replied = watch->n_requests;
+        watch->refusal.text[0] = '\0';
         (void)pthread_cond_broadcast(&watch->replied);
+    } else if (rc == -EACCES &&
+               clock_mono_ms() - watch->replied_ms >= REFUSAL_AFTER_MS) {
+        watch->refusal = watch->follow.refusal;
     }
     return delay_ms;
 }
@@ -234,6 +243,18 @@ static int64_t refresh_identity(void *context)
 const struct expiry *map_watch_expiry(const struct map_watch *watch)
 {
     return &watch->own.expiry;
+}
+
+bool map_watch_has_bad_identity(const struct map_watch *watch)
+{
+    return watch->own.has_bad_file;
+}
+
+bool map_watch_is_refused(struct map_watch *watch, struct errmsg *msg)
+{
+    LOCK_GUARD(&watch->lock);
+    *msg = watch->refusal;
+    return msg->text[0] != '\0';
 }
 
 Gabion__SavedIdentity *map_watch_save_identity(struct map_watch *watch,

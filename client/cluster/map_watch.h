@@ -28,6 +28,13 @@ MUST_CHECK int map_watch_new(struct rpc_client *rpc,
                              void *context,
                              struct map_watch **ret_watch);
 
+/* See mount_identity.has_bad_file. */
+bool map_watch_has_bad_identity(const struct map_watch *watch);
+
+/* Whether the nodes refuse the identity. If so, `msg` has the reason of one of
+ * them. Thread-safe. */
+bool map_watch_is_refused(struct map_watch *watch, struct errmsg *msg);
+
 /* See mount_identity_save(). */
 Gabion__SavedIdentity *map_watch_save_identity(struct map_watch *watch,
                                                struct arena *arena);

@@ -78,10 +78,15 @@ static void reload_file(struct mount_identity *own)
     struct errmsg msg = { "out of memory" };
     int rc = identity_load_changed(own->path, &own->stamp, &identity, &msg);
 
+    if (rc != -EALREADY) {
+        own->has_bad_file = rc != 0;
+    }
     if (rc == 0) {
         expiry_set(&own->expiry, identity);
         use_identity(own, identity);
-    } else if (rc != -EALREADY && rc != -ENOENT) {
+    } else if (rc == -ENOENT) {
+        own->stamp = (struct identity_stamp){ 0 };
+    } else if (rc != -EALREADY) {
         log_warn("cannot reload the identity file, keeping the current "
                  "identity error=\"%s\"",
                  msg.text);

@@ -17,6 +17,7 @@ struct mount_identity {
     struct identity *identity REBUILT;
     pthread_mutex_t lock;
     struct identity_stamp stamp REBUILT; /* of the file at the last check */
+    _Atomic bool has_bad_file REBUILT;   /* any thread may read it */
     struct renewal renewal REBUILT;
     /* Of the file, which the next mount needs. Any thread may read it. */
     struct expiry expiry REBUILT;

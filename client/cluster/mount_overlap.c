@@ -7,7 +7,6 @@
 #include <strings.h>
 
 #include "cluster/map/cluster_map.h"
-#include "common/config/mountpoint_line.h"
 #include "common/rpc_address.h"
 #include "common/text/path.h"
 
@@ -17,10 +16,12 @@
  */
 #define RESOLVED_MAX 16u
 
+/* The kernel appends this to a root whose name it has dropped. */
+#define DELETED "//deleted"
+
 struct search {
     const struct client_config *config; /* borrowed */
-    const struct cluster_map *map;      /* borrowed */
-    char directory[PATH_MAX];           /* config->subdir as an absolute path */
+    const struct cluster_map *map;      /* borrowed; may be NULL */
 };
 
 /* The seeds, and then the nodes of the map; NULL after the last. */
@@ -30,8 +31,9 @@ static const char *known_address(const struct search *search, size_t index)
         return search->config->seeds[index];
     }
     index -= search->config->n_seeds;
-    return index < search->map->n_nodes ? search->map->nodes[index].address
-                                        : NULL;
+    return search->map != NULL && index < search->map->n_nodes
+               ? search->map->nodes[index].address
+               : NULL;
 }
 
 static bool is_known_spelling(const struct search *search, const char *seed)
@@ -89,88 +91,63 @@ static bool is_same_cluster(const struct search *search,
     return is_known_alias(search, seeds[0]);
 }
 
-/* Sets `is_outer` and `rest`. A bind mount shows `root` below the `subdir` of
- * its source. */
-static bool compare_directories(const struct search *search,
-                                const char *subdir,
-                                const char *root,
-                                struct mount_overlap *ret_overlap)
+bool mount_overlap_is_cluster(const struct client_config *config,
+                              const struct cluster_map *map,
+                              const char *source)
 {
-    char other[2 * PATH_MAX];
-    const char *outer = search->directory;
-    const char *inner = other;
-
-    (void)snprintf(other, sizeof other, "%s%s%s", *subdir != '\0' ? "/" : "",
-                   subdir, *subdir != '\0' && root[1] == '\0' ? "" : root);
-    ret_overlap->is_outer = path_is_within(search->directory, other);
-    if (ret_overlap->is_outer) {
-        outer = other;
-        inner = search->directory;
-    }
-    return path_is_within(inner, outer) &&
-           snprintf(ret_overlap->rest, PATH_MAX, "%s",
-                    outer[1] == '\0' && inner[1] != '\0'
-                        ? inner
-                        : inner + strlen(outer)) < PATH_MAX;
-}
-
-static bool overlaps(const struct search *search,
-                     const char *source,
-                     const char *root,
-                     struct mount_overlap *ret_overlap)
-{
+    const struct search search = { .config = config, .map = map };
     char **seeds;
     size_t n_seeds;
     char *subdir;
-    bool is_found;
+    bool is;
 
     if (mount_source_parse(source, &seeds, &n_seeds, &subdir, NULL) != 0) {
         return false;
     }
-    is_found = compare_directories(search, subdir, root, ret_overlap) &&
-               is_same_cluster(search, seeds, n_seeds);
+    is = is_same_cluster(&search, seeds, n_seeds);
     mount_source_free_seeds(seeds, n_seeds);
     free(subdir);
-    return is_found;
+    return is;
 }
 
-bool mount_overlap_find(const struct client_config *config,
-                        const struct cluster_map *map,
-                        const char *mountpoint,
-                        struct mount_overlap *ret_overlap)
+bool mount_overlap_directory(const char *source,
+                             const char *root,
+                             char ret_directory[PATH_MAX])
 {
-    struct search search = { .config = config, .map = map };
-    FILE *file =
-        config->snapshot == NULL ? fopen(MOUNTPOINT_TABLE, "re") : NULL;
-    struct mountpoint_line line;
-    struct mount_overlap overlap;
-    bool is_found = false;
+    const char *deleted = strstr(root, DELETED);
+    int root_length =
+        (int)(deleted != NULL ? (size_t)(deleted - root) : strlen(root));
+    char **seeds;
+    size_t n_seeds;
+    char *subdir;
+    int length;
 
-    if (file == NULL) {
+    if (root[0] != '/' ||
+        mount_source_parse(source, &seeds, &n_seeds, &subdir, NULL) != 0) {
         return false;
     }
-    (void)snprintf(search.directory, PATH_MAX, "/%s", config->subdir);
-    while (!(is_found && ret_overlap->is_outer) &&
-           mountpoint_read_line(file, &line)) {
-        if (mountpoint_is_gabion(&line) && strcmp(line.path, mountpoint) != 0 &&
-            overlaps(&search, line.source, line.root, &overlap) &&
-            (!is_found || overlap.is_outer)) {
-            *ret_overlap = overlap;
-            (void)snprintf(ret_overlap->path, PATH_MAX, "%s", line.path);
-            is_found = true;
-        }
-    }
-    (void)fclose(file);
-    return is_found;
+    length = snprintf(
+        ret_directory, PATH_MAX, "%s%s%.*s", *subdir != '\0' ? "/" : "", subdir,
+        *subdir != '\0' && root_length == 1 ? 0 : root_length, root);
+    mount_source_free_seeds(seeds, n_seeds);
+    free(subdir);
+    return length > 0 && length < PATH_MAX;
+}
+
+bool mount_overlap_is_between(const char *a, const char *b)
+{
+    return path_is_within(a, b) || path_is_within(b, a);
 }
 
 bool mount_overlap_has_source(const struct client_config *config,
                               const struct cluster_map *map,
                               const char *source)
 {
-    struct search search = { .config = config, .map = map };
-    struct mount_overlap unused;
+    char own[PATH_MAX];
+    char other[PATH_MAX];
 
-    (void)snprintf(search.directory, PATH_MAX, "/%s", config->subdir);
-    return config->snapshot == NULL && overlaps(&search, source, "/", &unused);
+    (void)snprintf(own, sizeof own, "/%s", config->subdir);
+    return mount_overlap_directory(source, "/", other) &&
+           mount_overlap_is_between(own, other) &&
+           mount_overlap_is_cluster(config, map, source);
 }

@@ -74,6 +74,13 @@ struct file_basis {
     int64_t mtime_ns;
 };
 
+/* The first and the last change in some pending data (ledger_changes.h). Zeros:
+ * there is none, or the client has no ledger. */
+struct file_changes {
+    uint64_t first;
+    uint64_t last;
+};
+
 /* New data of one file, to be committed. */
 struct file_write {
     uint64_t ino;
@@ -86,6 +93,7 @@ struct file_write {
     int64_t mtime_ns;                      /* 0: unchanged */
     struct file_set set;                   /* except mtime and ctime */
     struct file_basis basis;
+    struct file_changes changes;
     bool is_encrypted; /* inline data must be encrypted */
     bool is_open;      /* as in FileWrite */
 };
@@ -116,7 +124,9 @@ struct file_commit {
     /* Borrowed, or NULL. Receives a counted ticket if the commit fails but may
      * have been applied (lost_reply.h). */
     struct commit_ticket **ret_ticket;
-    uint64_t id; /* for commit_ticket_record(); 0: none */
+    uint64_t id;        /* for commit_ticket_record(); 0: none */
+    uint64_t ended_ino; /* as in Op, like the next member */
+    uint64_t ended_change;
 };
 
 /* One of several commits that share a message. */
@@ -143,6 +153,8 @@ struct file_origin {
     uint32_t policy SAVED_AS(policy);
     char name[NAME_MAX + 1];
 };
+
+struct inline_position;
 
 /* The metadata operations that the file layer needs. Calls block, and return 0
  * or -errno after their own retries and deadline. */
@@ -199,6 +211,14 @@ struct file_meta {
     int (*create_conflict)(struct file_meta *meta,
                            const struct file_origin *origin,
                            uint64_t *ret_ino);
+    /* inline_encrypt() for the inode. May be NULL if `ledger` has no journal.
+     */
+    int (*encrypt)(struct file_meta *meta,
+                   uint64_t ino,
+                   const uint8_t *from,
+                   size_t length,
+                   uint8_t *to,
+                   struct inline_position *ret_place);
     /* Allocate an object id for files of the pool, without an RPC. */
     void (*new_object_id)(struct file_meta *meta,
                           uint32_t pool,

@@ -30,7 +30,9 @@
 
 #include "common/array.h"
 
+#include "client/data/file_types.h"
 #include "client/data/log_impl.h"
+#include "client/ledger/ledger_journal.h"
 
 /* Sizes in which the first stripe's buffer grows: many files are small. */
 #define BUF_SMALL  (64u << 10)
@@ -98,6 +100,7 @@ static int reserve_stripe(struct log_object *object,
     const struct log_env *env = object->env;
     struct stripe *stripe = NULL;
     struct buf *buf;
+    size_t size;
     int rc;
 
     assert(index <= object->n_stripes);
@@ -107,8 +110,10 @@ static int reserve_stripe(struct log_object *object,
             return 0;
         }
     }
-    rc = write_memory_take(env->memory, choose_size(env, length, index), *force,
-                           &buf);
+    size = choose_size(env, length, index);
+    rc = write_memory_take_journaled(
+        env->memory, size == env->stripe_buf_size ? object->ledger : NULL, size,
+        *force, &buf);
     if (rc != 0) {
         return rc;
     }
@@ -249,6 +254,9 @@ static int begin_object(struct stripe_log *log, struct log_object **ret_object)
     if (rc != 0) {
         return rc;
     }
+    if (!log->env->policy.is_encrypted) { /* J3 */
+        (*ret_object)->ledger = log->env->meta->ledger;
+    }
     if (MAX(log->size, log->previous_size) < STREAM_STEP_MIN) {
         log->stream = (*ret_object)->source.info.id.serial;
     }
@@ -331,6 +339,9 @@ bool stripe_log_overwrite(struct stripe_log *log,
     }
     stripe = object->stripes[start / stripe_length];
     assert(stripe->state == STRIPE_FILLING);
+    if (ledger_find_stripe(object->ledger, stripe->buf->data) != NULL) {
+        return false; /* earlier pieces refer to these bytes */
+    }
     memcpy(stripe->buf->data + (offset - start), data, length);
     return true;
 }

@@ -74,6 +74,8 @@ struct log_object {
     /* Too few nodes are up for its code. It also `needs_copy`, and its stripes
      * are no longer sent. */
     _Atomic bool is_too_wide TRANSIENT;
+    /* Borrowed, or NULL: full stripes are in its journal. */
+    struct ledger *ledger TRANSIENT;
     uint32_t tag TRANSIENT;            /* for the flushing thread */
     struct log_object *copy TRANSIENT; /* counted, or NULL; for the flush */
 
@@ -238,8 +240,8 @@ void stripe_log_append(struct stripe_log *log,
                        size_t length,
                        struct log_range *ret_range);
 
-/* Overwrite a range in place if it is entirely within the stripe being filled.
- * Returns whether it was overwritten. */
+/* Overwrite a range in place if it is entirely within the stripe being filled,
+ * and that is not in the journal. Returns whether it was overwritten. */
 bool stripe_log_overwrite(struct stripe_log *log,
                           const struct source *source,
                           uint64_t offset,

@@ -11,7 +11,7 @@
 #include "common/thread/lock_guard.h"
 
 #include "client/data/io_window.h"
-#include "client/ledger/handover_marks.h"
+#include "client/ledger/ledger_journal.h"
 
 /* Stripe buffers kept for reuse. */
 #define FREE_MAX 16u
@@ -27,10 +27,11 @@
 #define HUGE_PAGE_SIZE ((uintptr_t)2 << 20)
 
 struct write_memory {
-    pthread_mutex_t lock;   /* guards all below */
-    pthread_cond_t changed; /* `changes` was incremented */
-    uint64_t limit REBUILT; /* bytes */
-    uint64_t loan HINT;     /* see write_memory_set_loan() */
+    pthread_mutex_t lock;          /* guards all below */
+    pthread_cond_t changed;        /* `changes` was incremented */
+    uint64_t limit REBUILT;        /* bytes */
+    struct ledger *ledger REBUILT; /* borrowed; NULL until it is needed */
+    uint64_t loan HINT;            /* see write_memory_set_loan() */
     _Atomic uint64_t n_overflows HINT;
     _Atomic uint64_t used REBUILT;       /* bytes in buffers that live */
     _Atomic uint64_t small_used REBUILT; /* of those, in small files */
@@ -105,7 +106,8 @@ static void released(struct buf *buf, void *context)
     (void)pthread_mutex_lock(&memory->lock);
     assert(memory->used >= buf->size);
     memory->used -= buf->size;
-    if (buf->size >= memory->stripe_size && memory->n_free < FREE_MAX &&
+    if (buf->data != NULL && buf->size >= memory->stripe_size &&
+        memory->n_free < FREE_MAX &&
         memory->free_size + buf->size <= memory->limit / 3) {
         memory->free_list[memory->n_free++] =
             (struct iovec){ buf->data, buf->size };
@@ -166,44 +168,95 @@ static void prefer_huge_pages(const struct buf *buf)
     }
 }
 
+static void journaled_released(struct buf *buf, void *context)
+{
+    struct write_memory *memory = context;
+
+    ledger_release_stripe(memory->ledger, buf->data);
+    buf->data = NULL;
+    released(buf, memory);
+}
+
+/* Count a buffer that is about to be allocated. */
+static int reserve(struct write_memory *memory,
+                   struct ledger *ledger,
+                   size_t size,
+                   bool force)
+{
+    LOCK_GUARD(&memory->lock);
+    if (!force && must_wait_locked(memory, size)) {
+        memory->n_overflows += is_full_locked(memory, size);
+        return -EAGAIN;
+    }
+    if (ledger != NULL && memory->ledger == NULL) {
+        memory->ledger = ledger;
+    }
+    assert(ledger == NULL || ledger == memory->ledger);
+    memory->used += size;
+    memory->refs++;
+    return 0;
+}
+
+/* Give the empty buffer `size` bytes that exist already, if there are any. */
+static bool fill_reused(struct write_memory *memory,
+                        struct ledger *ledger,
+                        size_t size,
+                        struct buf *buf)
+{
+    uint8_t *data = ledger_take_stripe(ledger, size);
+
+    buf->on_free = data != NULL ? journaled_released : NULL;
+    if (data == NULL) {
+        LOCK_GUARD(&memory->lock);
+        data = recycle_locked(memory, size);
+    }
+    if (data != NULL) {
+        buf_free_data(buf->data);
+        buf->data = data;
+        buf->size = size;
+    }
+    return data != NULL;
+}
+
+int write_memory_take_journaled(struct write_memory *memory,
+                                struct ledger *ledger,
+                                size_t size,
+                                bool force,
+                                struct buf **ret_buf)
+{
+    bool may_reuse = ledger != NULL || size >= memory->stripe_size;
+    int rc = reserve(memory, ledger, size, force);
+    struct buf *buf;
+
+    if (rc != 0) {
+        return rc;
+    }
+    buf = buf_new(may_reuse ? 0 : size);
+    if (buf != NULL && may_reuse && !fill_reused(memory, ledger, size, buf)) {
+        buf_unref(buf);
+        buf = buf_new(size);
+        if (buf != NULL) {
+            prefer_huge_pages(buf);
+        }
+    }
+    if (buf == NULL) {
+        (void)pthread_mutex_lock(&memory->lock);
+        memory->used -= size;
+        unref_and_unlock(memory);
+        return -ENOMEM;
+    }
+    buf->on_free = buf->on_free != NULL ? buf->on_free : released;
+    buf->context = memory;
+    *ret_buf = buf;
+    return 0;
+}
+
 int write_memory_take(struct write_memory *memory,
                       size_t size,
                       bool force,
                       struct buf **ret_buf)
 {
-    uint8_t *recycled;
-    struct buf *buf;
-
-    (void)pthread_mutex_lock(&memory->lock);
-    if (!force && must_wait_locked(memory, size)) {
-        memory->n_overflows += is_full_locked(memory, size);
-        (void)pthread_mutex_unlock(&memory->lock);
-        return -EAGAIN;
-    }
-    memory->used += size;
-    memory->refs++;
-    recycled = recycle_locked(memory, size);
-    (void)pthread_mutex_unlock(&memory->lock);
-
-    buf = buf_new(recycled != NULL ? 0 : size);
-    if (buf == NULL) {
-        (void)pthread_mutex_lock(&memory->lock);
-        memory->used -= size;
-        buf_free_data(recycled);
-        unref_and_unlock(memory);
-        return -ENOMEM;
-    }
-    if (recycled != NULL) {
-        buf_free_data(buf->data);
-        buf->data = recycled;
-        buf->size = size;
-    } else {
-        prefer_huge_pages(buf);
-    }
-    buf->on_free = released;
-    buf->context = memory;
-    *ret_buf = buf;
-    return 0;
+    return write_memory_take_journaled(memory, NULL, size, force, ret_buf);
 }
 
 static void small_released(struct buf *buf, void *context)

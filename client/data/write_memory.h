@@ -13,6 +13,7 @@
 #include "common/buf.h"
 #include "common/err.h"
 
+struct ledger;
 struct write_memory;
 
 /* Create a pool of at most `limit` bytes, and a third of that for free buffers
@@ -32,6 +33,14 @@ MUST_CHECK int write_memory_take(struct write_memory *memory,
                                  size_t size,
                                  bool force,
                                  struct buf **ret_buf);
+
+/* The same from the journal of `ledger`, if it has one with room
+ * (ledger_take_stripe()). All calls must pass the same ledger. */
+MUST_CHECK int write_memory_take_journaled(struct write_memory *memory,
+                                           struct ledger *ledger,
+                                           size_t size,
+                                           bool force,
+                                           struct buf **ret_buf);
 
 /* The same for the data of a small file, which needs no storage node. Stripes
  * that cannot be stored do not keep it from getting memory. */

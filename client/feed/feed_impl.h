@@ -35,6 +35,7 @@ struct feed_shard {
     int64_t asked_ms;    /* the first attempt since the last reply; 0: none */
     int64_t answered_ms; /* when the last poll with a reply began */
     int64_t complete_ms; /* when the last one began that fetched all */
+    int64_t replied_ms;  /* when the last one ended, if it may have been held */
     int64_t due_ms;      /* of the next poll */
     unsigned n_failures; /* since the last reply */
     bool is_polling;

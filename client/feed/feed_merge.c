@@ -187,6 +187,15 @@ static bool awaits_rest(const struct feed *feed, const struct feed_item *item)
     if (feed->polled_ms < item->received_ms + TIE_MS) {
         return true;
     }
+    /* A page that was held lacks what its shard has recorded meanwhile. */
+    for (uint32_t i = 0; i < feed->n_shards; i++) {
+        const struct feed_shard *shard = &feed->shards[i];
+
+        if (shard->answered_ms <= item->received_ms + TIE_MS &&
+            feed->polled_ms < shard->replied_ms + TIE_MS) {
+            return true;
+        }
+    }
     for (uint32_t i = 0; feed->config.awaits_transactions && i < feed->n_shards;
          i++) {
         const struct feed_shard *shard = &feed->shards[i];

@@ -248,6 +248,7 @@ static int take_reply(struct feed *feed,
         add_host(feed, reply->client[i]);
     }
     shard->is_new = false;
+    shard->replied_ms = shard->is_behind ? clock_mono_ms() : 0;
     shard->is_behind = reply->has_more;
     shard->n_failures = 0;
     shard->asked_ms = 0;

@@ -242,6 +242,7 @@ bool file_defer_attr(struct file *file,
 
     if (is_held) {
         pending_set(&file->active, set, file_view_ctime(&file->view));
+        file_record_change_locked(file);
         file->order.unsure_number = ++file->store->n_writes;
         file_set_dirty_locked(file);
     }
@@ -267,6 +268,7 @@ bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns)
 
     if (is_held) {
         pending_set(&file->active, &set, file_view_ctime(&file->view));
+        file_record_change_locked(file);
         file_set_dirty_locked(file);
         file_leave_dirty_locked(file);
     }

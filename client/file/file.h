@@ -37,6 +37,8 @@ struct file_store_config {
     const uint32_t *newest_policy;
     /* Borrowed, atomic; may be NULL. See policy_for_writes(). */
     const uint32_t *spilling;
+    /* Borrowed, atomic; may be NULL. The cluster's setting; 0: never. */
+    const uint32_t *orphan_after_s;
     uint64_t cache_size;  /* bytes of memory for data, at least 32 MiB */
     int64_t writeback_ms; /* dirty data older than this is committed; 0: 1 s */
     /* Whether the calling thread should fail a read with -EINTR although
@@ -328,6 +330,10 @@ void file_set_late(struct file *file);
  * pages of this file then go inline with that data. If such calls recur, closes
  * keep that data small. */
 void file_expect_sync(struct file *file);
+
+/* Call before a write with O_SYNC. Its few pages then go inline even if another
+ * thread flushes them first, and so need no room for blocks. */
+void file_expect_synced_write(struct file *file);
 
 /* fsync(2): as file_flush(), but a few pages go inline, which is faster. */
 MUST_CHECK int file_fsync(struct file *file);

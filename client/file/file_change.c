@@ -13,6 +13,7 @@
 
 #include "client/api/call_step.h"
 #include "client/file/file_impl.h"
+#include "client/ledger/ledger_changes.h"
 #include "client/meta/borrow.h"
 
 /* Number of pending holes at which a file is committed. */
@@ -50,8 +51,9 @@ static int changed_locked(struct file *file,
 
 /* The shard must see the pending cuts before a later one. What a cut does to
  * preallocated ranges depends on the size, so it must also see the data of a
- * file that has some. flush_lock is held. */
-static int prepare_change_held(struct file *file)
+ * file that has some. With `cuts_part`, it must see the data that a journal
+ * has, or a replay could put back what the cut removes. flush_lock is held. */
+static int prepare_change_held(struct file *file, bool cuts_part)
 {
     int rc = file_resolve_held(file);
     bool has_cuts;
@@ -59,7 +61,9 @@ static int prepare_change_held(struct file *file)
     (void)pthread_mutex_lock(&file->lock);
     has_cuts =
         pending_has_cuts(&file->active) ||
-        (file_is_dirty(file) && file_view_preallocated_end(&file->view) > 0);
+        (file_is_dirty(file) && file_view_preallocated_end(&file->view) > 0) ||
+        (cuts_part && file_is_dirty(file) && !file_has_failed(file) &&
+         ledger_journal_id(file_ledger(file)) != 0);
     (void)pthread_mutex_unlock(&file->lock);
     return rc == 0 && has_cuts
                ? file_flush_held(file, HOW_COMMIT, LOG_WAIT_FULL).error
@@ -83,10 +87,29 @@ static void drop_cuts(struct pending *pending)
     pending->set.valid &= ~(uint32_t)SET_ATTR_MTIME;
 }
 
+/* The shard has truncated the file to nothing, which has dropped the pending
+ * data up to the change `last`. Keep a replay from writing that again. The
+ * truncation stands even if this fails. flush_lock is held. */
+static void end_changes_held(struct file *file, uint64_t last)
+{
+    struct file_meta *meta = file->store->config.meta;
+    const struct file_write nothing = { .ino = file->ino };
+    const struct file_commit commit = { .writes = &nothing,
+                                        .n_writes = 1,
+                                        .ended_ino = file->ino,
+                                        .ended_change = last };
+    struct file_attr unused;
+
+    if (last != 0 && ledger_journal_id(file_ledger(file)) != 0) {
+        (void)meta->commit(meta, &commit, &unused);
+    }
+}
+
 int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
 {
     struct file_meta *meta = file->store->config.meta;
     struct file_attr attr;
+    uint64_t dropped = 0;
     bool is_replacing;
     int rc = size <= FILE_SIZE_MAX
                  ? session_flush_all(file->store->config.session)
@@ -99,13 +122,15 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
     /* A truncation that leaves nothing of data that cannot be stored replaces
      * the pending cuts, and does not wait for them. */
     is_replacing = size == 0 && file_has_failed(file);
-    rc = is_replacing ? file_resolve_held(file) : prepare_change_held(file);
+    rc = is_replacing ? file_resolve_held(file)
+                      : prepare_change_held(file, size > 0);
     if (rc == 0) {
         check_step_held(file);
         rc = meta->set_size(meta, file->ino, size, mtime_ns, &attr);
     }
     if (rc == 0) {
         LOCK_GUARD(&file->lock);
+        dropped = size == 0 ? file->recorded.active.last : 0;
         rc = changed_locked(file, size, UINT64_MAX, &attr);
         file->active.mtime_ns = 0;
         if (is_replacing) {
@@ -113,6 +138,7 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
         }
         file_record_locked(file);
     }
+    end_changes_held(file, dropped);
     return rc;
 }
 
@@ -147,7 +173,7 @@ int file_allocate(struct file *file,
         return rc;
     }
     LOCK_GUARD(&file->order.flush_lock);
-    rc = prepare_change_held(file);
+    rc = prepare_change_held(file, removes_data(how));
     if (rc == 0) {
         check_step_held(file);
         rc = meta->allocate(meta, file->ino, offset, length, how, &attr);
@@ -219,10 +245,10 @@ static bool must_flush_first(struct file *file, const struct cut *cut)
         return false;
     }
     return file->active.preallocated.count >= PREALLOCATED_MAX ||
+           file->active.holes.count >= HOLES_MAX ||
            (hides_more_locked(file, cut) &&
-            (file->order.since <
-                 session_last_deferred(file->store->config.session) ||
-             file->active.holes.count >= HOLES_MAX));
+            file->order.since <
+                session_last_deferred(file->store->config.session));
 }
 
 /* A deferred cut frees its space only with the data written after it, which may
@@ -260,10 +286,12 @@ static bool can_promise_locked(struct file *file, const struct cut *cut)
     return true;
 }
 
+/* The pending bytes count as older data too, because the replay of a copy of
+ * the journal may commit them before this cut. */
 static int cut_locked(struct file *file, const struct cut *cut)
 {
     struct pending *active = &file->active;
-    uint64_t older_end = older_end_locked(file);
+    uint64_t older_end = MAX(older_end_locked(file), active->end);
     uint64_t hidden_end = MIN(cut->to, older_end);
     int rc = cut->from < cut->to
                  ? pending_drop_range(active, cut->from, cut->to)

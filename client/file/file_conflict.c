@@ -8,6 +8,7 @@
 #include "common/object/policy.h"
 
 #include "client/file/file_order.h"
+#include "client/file/file_state.h"
 #include "client/file/file_view.h"
 
 /* The content of the new file. */
@@ -48,7 +49,10 @@ static int write_content(struct file *file,
     };
     const struct file_commit commit = { .writes = &write,
                                         .n_writes = 1,
-                                        .is_promised = true };
+                                        .is_promised = true,
+                                        .ended_ino = view->ino,
+                                        .ended_change =
+                                            file_flushing_changes(file).last };
     struct file_attr attr;
     int rc = meta->commit(meta, &commit, &attr);
 

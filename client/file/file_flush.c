@@ -35,6 +35,7 @@
 #include "common/thread/lock_guard.h"
 
 #include "client/file/file_impl.h"
+#include "client/meta/session_journal.h"
 
 /* Attempts of one flush: the file and the session may have changed, and its
  * objects may have been refused. */
@@ -79,6 +80,7 @@ bool file_lock_unless_stalled(struct file *file)
            !clock_mutex_lock(&file->order.flush_lock, until_ms)) {
         (void)pthread_mutex_lock(&file->lock);
         is_stalled = file->storing_since_ms != 0 &&
+                     !session_is_replay(store->config.session) &&
                      file_store_is_stalled(store, file->storing_since_ms);
         if (is_stalled) {
             assert(file->state == FILE_FLUSHING);
@@ -101,10 +103,10 @@ static void repeat(struct flush_item *item,
     struct backoff backoff = backoff_until(INT64_MAX, PAUSE_MS);
 
     for (unsigned n_restarts = 0; n_restarts < ATTEMPTS_MAX;) {
-        bool was_refused = item->was_refused;
+        int64_t refused_ms = item->refused_ms;
 
         *item = flush_item_of(file);
-        item->was_refused = was_refused;
+        item->refused_ms = refused_ms;
         flush_batch_run(file->store, item, 1, how, wait);
         assert(file->state != FILE_FLUSHING);
         switch (flush_rule_of(item->result.outcome).retry) {
@@ -140,6 +142,10 @@ struct flush_result file_flush_held(struct file *file,
     assert(file->state != FILE_FLUSHING && how != HOW_DEFER);
     repeat(&item, how, wait);
     assert(item.result.outcome != FLUSH_STALLED || !item.is_promised); /* W1 */
+    if (item.result.outcome != FLUSH_LOST &&
+        item.result.outcome != FLUSH_POSTPONED) {
+        session_stop_replay(file->store->config.session, item.result.error);
+    }
     /* Data that is still in doubt was not taken, but may be promised. */
     if (flush_rule_of(item.result.outcome).is_refusal &&
         (item.is_promised || !item.is_taken)) {
@@ -288,6 +294,11 @@ int file_store_commit_closed(struct file_store *store, uint64_t ino)
     rc = is_due ? file_flush(file) : 0;
     file_put(file);
     return rc;
+}
+
+void file_expect_synced_write(struct file *file)
+{
+    file->syncs_until_ms = clock_mono_ms() + SYNC_GAP_MS;
 }
 
 void file_expect_sync(struct file *file)

@@ -16,6 +16,7 @@
 #include "client/file/file_list.h"
 #include "client/file/legacy_unsynced.h"
 #include "client/ledger/ledger.h"
+#include "client/ledger/ledger_changes.h"
 #include "client/meta/session_handover.h"
 
 struct loading {
@@ -30,20 +31,14 @@ DEFINE_ORDER(by_position, Gabion__SavedPiece *, p, (*p)->ino, (*p)->index);
 
 static int replay_write(struct file *file, const Gabion__SavedPiece *piece)
 {
-    struct map_extent extent = {
-        .offset = piece->offset,
-        .length = piece->data.len,
-        .source = source_new_buffer(
-            ledger_lend(file_ledger(file),
-                        LEDGER_KEY(LEDGER_PIECES, piece->ino, piece->index)))
-    };
+    struct map_extent extent = { .length = piece->data.len };
     int rc = -ENOMEM;
 
+    extent.source = source_new_buffer(ledger_lend_piece(
+        file_ledger(file), LEDGER_KEY(LEDGER_PIECES, piece->ino, piece->index),
+        &extent.offset));
     if (extent.source != NULL) {
-        extent.source_offset =
-            (uint64_t)(piece->data.data - extent.source->buf->data);
-        assert(extent.source_offset + extent.length ==
-               extent.source->buf->size);
+        assert(extent.length == extent.source->buf->size);
         rc = extent_map_put(&file->active.map, &extent);
     }
     source_unref(extent.source);
@@ -182,6 +177,9 @@ static int load_generation_locked(const struct loading *loading,
     int rc = replay_pieces(loading->saved, file, end_piece);
 
     load_members(&file->active, saved);
+    file->recorded.active.first = saved->first_change;
+    file->recorded.active.last = saved->last_change;
+    ledger_pin_change(file_ledger(file), saved->first_change);
     file->promised += saved->promised;
     file->store->promised += saved->promised;
     session_load_promise(file->store->config.session, file->promise_shard,

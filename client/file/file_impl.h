@@ -31,6 +31,8 @@ struct file_recorded {
     uint64_t flushing_size REBUILT;
     uint64_t active_size REBUILT;
     uint64_t commit; /* the id of the commit of `flushing`; 0: none yet */
+    struct file_changes flushing SAVED_AS(first_change); /* `first` is pinned */
+    struct file_changes active SAVED_AS(first_change);   /* likewise */
 };
 
 struct file {
@@ -147,6 +149,10 @@ MUST_CHECK int file_fetch_attr(struct file *file,
                                struct file_attr *ret_attr,
                                struct file_last_write *ret_last);
 
+/* A replay of the mount's journal has applied some of its data, so the cached
+ * layout and pages may be outdated. `attr` is current. */
+void file_replayed_locked(struct file *file, const struct file_attr *attr);
+
 /* Return and clear the error that is waiting to be reported; 0 if none. Data
  * that could not be stored becomes late. */
 int file_take_error_locked(struct file *file);
@@ -223,6 +229,10 @@ void file_record_cut_locked(struct file *file,
                             uint64_t to,
                             uint64_t hidden_end,
                             uint64_t preallocated_end);
+
+/* Call when a program has changed `active` without a write or a cut, before
+ * file_record_locked(). */
+void file_record_change_locked(struct file *file);
 
 /* `active` has become `flushing`; `flushing` has been merged into `active`. */
 void file_record_split_locked(struct file *file);

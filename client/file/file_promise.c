@@ -21,6 +21,7 @@
 
 #include "client/file/file_conflict.h"
 #include "client/file/file_impl.h"
+#include "client/meta/session_journal.h"
 #include "client/meta/session_replay.h"
 
 /* How long small writes go inline after a lock has been handed over. */
@@ -475,7 +476,9 @@ int file_keep_conflict_held(struct file *file)
     }
     rc = file->flushing.map.count > 0 ? file_conflict_save(file, &origin) : 0;
     if (rc != 0) {
-        return file_error_is_transient(rc) ? rc : 0;
+        return file_error_is_transient(rc)
+                   ? rc
+                   : session_check_replayed(file->store->config.session, rc);
     }
     session_count_conflict(file->store->config.session);
     LOCK_GUARD(&file->lock);
@@ -518,6 +521,23 @@ static bool may_be_overtaken_locked(const struct file *file,
            file->view.attr.data_version > file->checked_version;
 }
 
+/* A replay has applied `active` up to the change `last`. flush_lock is held.
+ * Errors: those of file_fetch_attr() */
+static int drop_replayed_held(struct file *file, uint64_t last)
+{
+    struct file_attr attr;
+    int rc = file_fetch_attr(file, &attr, NULL);
+
+    LOCK_GUARD(&file->lock);
+    if (rc == 0 && file->recorded.active.last == last) {
+        file_discard_active_locked(file);
+        file->active.n_losses =
+            session_n_data_losses(file->store->config.session);
+        file_replayed_locked(file, &attr);
+    }
+    return rc;
+}
+
 /* The new version may only be a move of the data. The shard decides that, for
  * an empty commit with the condition of `active`. flush_lock is held. */
 static int drop_overtaken_held(struct file *file)
@@ -531,12 +551,16 @@ static int drop_overtaken_held(struct file *file)
     (void)pthread_mutex_lock(&file->lock);
     if (may_be_overtaken_locked(file, &file->active)) {
         probe.basis = file->active.basis;
+        probe.changes = file->recorded.active;
     }
     (void)pthread_mutex_unlock(&file->lock);
     if (!probe.basis.is_late) {
         return 0;
     }
     rc = meta->commit(meta, &commit, &attr);
+    if (rc == -ERR_DUPLICATE) {
+        return drop_replayed_held(file, probe.changes.last);
+    }
     if (rc != 0 && rc != -EUCLEAN && rc != -ESTALE) {
         return rc;
     }

@@ -509,7 +509,7 @@ static bool has_changed(const struct read *read, uint64_t version)
     return true;
 }
 
-static int run_read(struct read *read, size_t length)
+static int try_read(struct read *read, size_t length)
 {
     uint64_t version = 0;
     int rc = 0;
@@ -532,6 +532,26 @@ static int run_read(struct read *read, size_t length)
         } else {
             read->is_current = true;
         }
+    }
+    return rc;
+}
+
+static bool has_pending_objects(struct file_view *view)
+{
+    LOCK_GUARD(view->lock);
+    return view->active->n_objects + view->flushing->n_objects > 0;
+}
+
+/* The nodes delete uncommitted blocks during a long pause. A flush stores their
+ * bytes again (flush_inherited.c). */
+static int run_read(struct read *read, size_t length)
+{
+    int rc = try_read(read, length);
+
+    if (rc == -EIO && has_pending_objects(read->view) &&
+        file_flush_keep_errors(read->file) == 0) {
+        read->is_current = false;
+        rc = try_read(read, length);
     }
     free(read->pieces);
     free(read->ahead);

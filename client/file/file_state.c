@@ -2,10 +2,12 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 
 #include "client/file/file_impl.h"
+#include "client/meta/session_journal.h"
 #include "client/meta/unsaved.h"
 
 static const struct state_machine file_machine = {
@@ -221,6 +223,9 @@ void file_drop_pending(struct file *file)
 {
     LOCK_GUARD(&file->order.flush_lock);
     LOCK_GUARD(&file->lock);
+    session_note_dropped(
+        file->store->config.session, file->ino,
+        MAX(file->recorded.flushing.last, file->recorded.active.last));
     stripe_log_seal(&file->log);
     file_end_flush_locked(file);
     pending_retire(&file->active);
@@ -470,6 +475,29 @@ void file_committed(struct file *file,
     if (attr->data_version == 0 && write->n_extents > 0) {
         set_gone_locked(file);
     }
+}
+
+void file_replayed_locked(struct file *file, const struct file_attr *attr)
+{
+    struct file_meta *meta = file->store->config.meta;
+
+    file_view_set_attr(&file->view, attr);
+    file_view_drop_layout(&file->view);
+    if (meta->discarded != NULL) {
+        meta->discarded(meta, file->ino);
+    }
+}
+
+int file_was_replayed(struct file *file)
+{
+    struct file_attr attr;
+    int rc = file_fetch_attr(file, &attr, NULL);
+
+    if (rc == 0) {
+        LOCK_GUARD(&file->lock);
+        file_replayed_locked(file, &attr);
+    }
+    return rc;
 }
 
 /* The taken data has not been committed, and is not in doubt. */

@@ -74,6 +74,13 @@ void file_end_storing(struct flush_item *item);
 /* Enter in the ledger that `flushing` is part of the commit `id`. */
 void file_record_commit(struct file *file, uint64_t id);
 
+/* The numbers of `flushing`. */
+struct file_changes file_flushing_changes(struct file *file);
+
+/* The shard has refused `flushing` as a duplicate, so it counts as committed.
+ * Errors: those of file_meta.commit() */
+MUST_CHECK int file_was_replayed(struct file *file);
+
 /* Update the file after the shard has committed `write` and returned `attr`. */
 void file_committed(struct file *file,
                     const struct file_write *write,

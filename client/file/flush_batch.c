@@ -26,6 +26,7 @@
 #include "common/array.h"
 
 #include "client/file/flush_impl.h"
+#include "client/meta/session_journal.h"
 
 /* ------------------------------------------------------------------ objects */
 
@@ -125,6 +126,36 @@ static void keep_order(struct flush *flush)
     }
 }
 
+/* In a replay, nothing may overtake data that could not be stored (H9). The
+ * files of a batch are therefore flushed singly, and file_flush_held() stops
+ * the replay if that fails. Lost blocks lose nothing that the journal has. */
+static void keep_replay_order(struct flush *flush, bool was_ok)
+{
+    bool is_incomplete = false;
+
+    for (size_t i = 0; i < flush->n_items; i++) {
+        is_incomplete = is_incomplete || !flush_item_is_ok(&flush->items[i]);
+    }
+    for (size_t i = 0; is_incomplete && i < flush->n_items; i++) {
+        if (flush->n_items > 1 ||
+            (was_ok && flush->items[i].result.outcome == FLUSH_LOST)) {
+            flush->items[i].result = flush_result_for(FLUSH_RESTART);
+        }
+    }
+}
+
+/* A batch whose commit has failed is not always flushed again. */
+static void check_replayed(const struct flush *flush)
+{
+    for (size_t i = 0; flush->n_items > 1 && i < flush->n_items; i++) {
+        const struct flush_result result = flush->items[i].result;
+
+        if (!flush_rule_of(result.outcome).splits_batch) {
+            session_stop_replay(flush->store->config.session, result.error);
+        }
+    }
+}
+
 static void clean_up(struct flush *flush)
 {
     flush_commit_close(flush);
@@ -154,15 +185,18 @@ void flush_batch_run(struct file_store *store,
                      enum log_wait wait)
 {
     struct flush batch = {
-        .store = store, .how = how, .wait = wait, .items = items, .n_items = n
+        .store = store, .how = how, .items = items, .n_items = n
     };
     struct flush *flush = &batch;
+    bool is_replay = session_is_replay(store->config.session);
     bool is_any_taken = false;
+    bool was_ok;
     uint64_t now;
 
     assert(n <= FLUSH_FILES_MAX);
     assert(n == 1 || wait == LOG_WAIT_BRIEF); /* W4 */
     assert(n == 1 || how != HOW_DEFER);
+    flush->wait = is_replay && n == 1 ? LOG_WAIT_FULL : wait;
     /* Before the data is taken: if the session is lost from here on, the data
      * is not sent under the next one without being checked again. */
     flush->session = session_number(store->config.session);
@@ -172,6 +206,7 @@ void flush_batch_run(struct file_store *store,
         file_take(&items[i], how, &flush->wait);
         is_any_taken = is_any_taken || items[i].is_taken;
     }
+    was_ok = flush_item_is_ok(items);
     if (is_any_taken) {
         flush->op_position = how == HOW_DEFER
                                  ? items[0].order->since
@@ -186,7 +221,11 @@ void flush_batch_run(struct file_store *store,
         file_end_storing(&items[i]);
     }
     keep_order(flush);
+    if (is_replay) {
+        keep_replay_order(flush, was_ok);
+    }
     flush_commit(flush);
+    check_replayed(flush);
     for (size_t i = 0; i < flush->n_items; i++) {
         file_finish(&items[i], n == 1);
     }

@@ -18,7 +18,9 @@ struct flush_item {
     struct file *file;        /* borrowed; its flush_lock is held */
     struct file_view *view;   /* borrowed: the file's */
     struct file_order *order; /* borrowed: the file's */
-    bool was_refused; /* the shard has refused its objects, which are copied */
+    /* When the shard refused its objects, which are copied; clock_boot_ms().
+     * 0: it has not. */
+    int64_t refused_ms;
 
     /* Set by file_take(), except for is_dropped. */
     bool is_taken;    /* the file had pending data, which is `flushing` now */
@@ -33,6 +35,7 @@ struct flush_item {
 
     /* Set by the later steps. */
     uint64_t op_position;  /* of its commit */
+    bool has_lost_blocks;  /* an object cannot be copied any more */
     bool is_awaited;       /* see session_awaiting() */
     bool is_small_packed;  /* the pack has a copy of its small buffer */
     uint64_t small_offset; /* of that copy */

@@ -17,6 +17,8 @@
  *   the key is outdated: FLUSH_NOT_READY.
  * - Another client has overtaken late data: FLUSH_LOST. Promised data is first
  *   saved in a new file (file_conflict.h).
+ * - A replay of the mount's journal has applied late data: FLUSH_OK, once the
+ *   file is flushed alone.
  * - Any other error has the outcome that flush_result_of() gives it. If the op
  *   was sent, an earlier transmission may have been applied, so the items also
  *   get a ticket and are in doubt. */
@@ -26,6 +28,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
+#include "common/clock.h"
 #include "common/object/policy.h"
 #include "common/thread/lock_guard.h"
 
@@ -194,6 +197,7 @@ static void add_write(const struct flush *flush,
         .mtime_ns = pending->mtime_ns,
         .set = pending->set,
         .basis = item->basis,
+        .changes = file_flushing_changes(item->file),
         .is_open = item->is_open,
         .is_encrypted = policy_is_encrypted(file_policy(item->file)),
     };
@@ -305,6 +309,20 @@ static bool has_object_of_lost_session(const struct flush *flush)
     return false;
 }
 
+/* Whether the item's objects are copies that are too new to be orphans, so that
+ * something else makes its commit stale. A pause can make copies old too. */
+static bool has_new_copies(const struct flush *flush,
+                           const struct flush_item *item)
+{
+    const uint32_t *setting = flush->store->config.orphan_after_s;
+    int64_t after_s =
+        setting != NULL ? __atomic_load_n(setting, __ATOMIC_RELAXED) : 0;
+
+    return item->refused_ms != 0 &&
+           (after_s == 0 ||
+            clock_boot_ms() - item->refused_ms < after_s * 1000 / 2);
+}
+
 /* The shard has refused a commit as stale. Returns whether another attempt may
  * succeed: alone, or with the bytes under new ids. */
 static bool recover_stale(const struct flush *flush, struct flush_item *item)
@@ -313,14 +331,14 @@ static bool recover_stale(const struct flush *flush, struct flush_item *item)
         return true; /* each file finds out on its own whether it is the cause
                       */
     }
-    if (item->is_dropped || item->was_refused) {
+    if (item->is_dropped || has_new_copies(flush, item)) {
         return false;
     }
     for (size_t i = 0; i < flush->n_objects; i++) {
         flush->objects[i].log->needs_copy = true;
     }
-    item->was_refused = flush->commits->n_infos > 0;
-    return item->was_refused;
+    item->refused_ms = clock_boot_ms();
+    return flush->commits->n_infos > 0;
 }
 
 /* A shard also refuses, with -EINVAL, a key that an outdated map has selected.
@@ -335,7 +353,8 @@ static bool renew_keys(const struct flush *flush, struct flush_item *item)
 
         if (flush->objects[i].item == item &&
             object_id_key(&log->source.info.id) != 0) {
-            log->needs_copy = item->was_refused = is_encrypted = true;
+            log->needs_copy = is_encrypted = true;
+            item->refused_ms = clock_boot_ms();
         }
     }
     return is_encrypted;
@@ -355,6 +374,11 @@ static struct flush_result fail_commit(const struct flush *flush,
                                        renew_keys(flush, item)));
 
     assert(rc != 0 && flush_item_is_ok(item));
+    if (rc == -ERR_DUPLICATE) {
+        return flush->n_items == 1 && file_was_replayed(item->file) == 0
+                   ? flush_result_of(0)
+                   : flush_result_for(FLUSH_RESTART);
+    }
     /* struct file_commit explains these two errors. */
     if (is_restart || rc == -ECANCELED ||
         (rc == -EAGAIN && flush->how == HOW_DEFER)) {

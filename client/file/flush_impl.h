@@ -48,6 +48,11 @@ bool flush_is_in_pool(const struct flush_object *object);
 MUST_CHECK int flush_copy_inherited(struct flush *flush,
                                     struct flush_item *item);
 
+/* Make the item's bytes inherited ones, because their objects are lost. The
+ * item must then fail. Errors, after which some may be inherited: -ENODATA the
+ * client has no ledger; -ENOMEM */
+MUST_CHECK int flush_restore_from_ledger(struct flush_item *item);
+
 /* Store the objects, and sync them. Items for which that fails
  * get an error, or are marked to go inline. */
 void flush_store(struct flush *flush);

@@ -4,7 +4,11 @@
  * durable stripes leave the memory. Its successor therefore reads the bytes in
  * the ledger, and copies them only here, when a flush is about to store them.
  * It frees stripes as a writer does. If the nodes fail, the rest stays in the
- * ledger for the next flush. */
+ * ledger for the next flush.
+ *
+ * A process also returns to the ledger for its own bytes. Nothing keeps the
+ * blocks of an uncommitted object for longer than `orphan_after`, so they are
+ * gone after a long pause, although its stripes have left the memory. */
 #include <assert.h>
 #include <errno.h>
 #include <sys/param.h>
@@ -14,6 +18,7 @@
 #include "client/data/log_env.h"
 #include "client/file/file_impl.h"
 #include "client/file/flush_impl.h"
+#include "client/ledger/ledger.h"
 
 #define STEP_SIZE ((uint64_t)1 << 20)
 
@@ -120,5 +125,69 @@ int flush_copy_inherited(struct flush *flush, struct flush_item *item)
         LOCK_GUARD(&item->file->lock);
         pending->inherited_size = 0;
     }
+    return rc;
+}
+
+/* ---------------------------------------------------- back to the ledger */
+
+/* Put the bytes of a piece, if it has any, into `map`. Errors: -ENOMEM */
+static int map_piece(struct file *file, uint64_t index, struct extent_map *map)
+{
+    struct map_extent extent = { 0 };
+    int rc = -ENOMEM;
+
+    extent.source = source_new_buffer(ledger_lend_piece(
+        file_ledger(file), LEDGER_KEY(LEDGER_PIECES, file->ino, index),
+        &extent.offset));
+    if (extent.source != NULL) {
+        extent.length = extent.source->buf->size;
+        rc = extent.length > 0 ? extent_map_put(map, &extent) : 0;
+    }
+    source_unref(extent.source);
+    return rc;
+}
+
+/* Replace the pending extent by the latest pieces that have written its range.
+ * Errors: -ENODATA there are none for a part of it; -ENOMEM */
+static int restore_extent_locked(struct pending *pending,
+                                 const struct map_extent *extent,
+                                 const struct extent_map *pieces)
+{
+    int rc = 0;
+
+    for (uint64_t at = extent->offset;
+         rc == 0 && at < map_extent_end(extent);) {
+        uint64_t end = map_extent_end(extent);
+        struct map_extent piece;
+
+        if (!extent_map_get(pieces, at, &end, &piece)) {
+            return -ENODATA;
+        }
+        piece = map_extent_part(&piece, at, end);
+        rc = extent_map_put(&pending->map, &piece);
+        pending->inherited_size += rc == 0 ? piece.length : 0;
+        at = end;
+    }
+    return rc;
+}
+
+int flush_restore_from_ledger(struct flush_item *item)
+{
+    struct file *file = item->file;
+    struct extent_map pieces = { 0 };
+    int rc = file_ledger(file) != NULL ? 0 : -ENODATA;
+
+    LOCK_GUARD(&file->lock);
+    assert(file->state == FILE_FLUSHING);
+    for (uint64_t i = file->recorded.first; rc == 0 && i < file->recorded.split;
+         i++) {
+        rc = map_piece(file, i, &pieces);
+    }
+    EXTENT_MAP_FOR_EACH (extent, &file->flushing.map) {
+        if (rc == 0 && extent.source->log != NULL) {
+            rc = restore_extent_locked(&file->flushing, &extent, &pieces);
+        }
+    }
+    extent_map_clear(&pieces);
     return rc;
 }

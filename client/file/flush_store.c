@@ -177,6 +177,16 @@ static void wait_objects(struct flush *flush)
     }
 }
 
+/* Continue with a copy of the object. Errors: those of log_copy_get() */
+static int use_copy(const struct flush *flush, struct flush_object *object)
+{
+    int rc = log_copy_get(object->log, file_pool(object->item->file),
+                          flush->wait, &object->log);
+
+    object->item->has_lost_blocks = rc == -ENODATA;
+    return rc;
+}
+
 /* Only the shard in an object's id can record it. Objects that were begun
  * before their file moved to another shard are therefore copied. */
 static void move_objects(struct flush *flush)
@@ -186,9 +196,7 @@ static void move_objects(struct flush *flush)
 
         if (object->is_live && !object->is_packed &&
             flush_item_is_ok(object->item) && !flush_is_in_pool(object)) {
-            object->item->result = flush_result_of(
-                log_copy_get(object->log, file_pool(object->item->file),
-                             flush->wait, &object->log));
+            object->item->result = flush_result_of(use_copy(flush, object));
         }
     }
 }
@@ -201,9 +209,7 @@ static int make_durable(const struct flush *flush, struct flush_object *object)
     struct log_object *log = object->log;
     int rc = log->needs_copy ? -EIO : log_object_sync(log, flush->wait);
 
-    return rc == -EIO ? log_copy_get(object->log, file_pool(object->item->file),
-                                     flush->wait, &object->log)
-                      : rc;
+    return rc == -EIO ? use_copy(flush, object) : rc;
 }
 
 /* An item whose sync fails is not committed (W7). */
@@ -240,6 +246,21 @@ static bool is_one_pinned(const struct flush *flush)
            !item->is_dropped && flush->n_objects > 0;
 }
 
+/* An item whose blocks are lost begins again with the bytes in the ledger. */
+static void restore_lost(struct flush *flush)
+{
+    for (size_t i = 0; i < flush->n_items; i++) {
+        struct flush_item *item = &flush->items[i];
+        int rc =
+            item->has_lost_blocks ? flush_restore_from_ledger(item) : -ENODATA;
+
+        if (rc != -ENODATA) {
+            item->result =
+                rc == 0 ? flush_result_for(FLUSH_RESTART) : flush_result_of(rc);
+        }
+    }
+}
+
 static void store_objects(struct flush *flush)
 {
     if (flush->n_items > 1) {
@@ -249,6 +270,7 @@ static void store_objects(struct flush *flush)
     wait_objects(flush);
     move_objects(flush);
     sync_objects(flush);
+    restore_lost(flush);
     for (size_t i = 0; i < flush->n_items && flush->wait == LOG_WAIT_BRIEF;
          i++) {
         struct flush_item *item = &flush->items[i];

@@ -235,6 +235,7 @@ static int open_files(struct client *client)
         .session = client->session,
         .newest_policy = &client->default_policy,
         .spilling = &client->spilling,
+        .orphan_after_s = &client->orphan_after_s,
         .policy = client->map->policy,
         .cache_size = client->config.cache_size,
         .writeback_ms = client->config.writeback_ms,
@@ -304,6 +305,10 @@ static int find_root(struct client *client, struct errmsg *msg)
     if (rc != 0 && msg->text[0] == '\0') {
         errmsg_set(msg, "cannot mount directory '/%s' of the filesystem: %s",
                    client->config.subdir, err_text(rc));
+    }
+    if (client->config.serves_top || client->config.root == restrictions.ino) {
+        ino = restrictions.ino;
+        client->root_depth = restrictions.depth;
     }
     client->root = ino;
     free(path);
@@ -557,12 +562,47 @@ bool fs_is_read_only(const struct client *client)
     return client->is_read_only;
 }
 
-bool fs_find_overlap(const struct client *client,
-                     const char *mountpoint,
-                     struct mount_overlap *ret_overlap)
+struct fs_scope fs_scope(const struct client *client)
 {
-    return mount_overlap_find(&client->config, client->map, mountpoint,
-                              ret_overlap);
+    struct fs_scope scope = { .cluster = client->map->id,
+                              .root_depth = client->root_depth,
+                              .is_evicted =
+                                  session_is_evicted(client->session) };
+    struct cluster_map *map = map_watch_newest(client->watch);
+
+    if (map->n_nodes > 0) {
+        (void)snprintf(scope.node, sizeof scope.node, "%s",
+                       map->nodes[0].address);
+    }
+    cluster_map_unref(map);
+    if (client->identity != NULL) {
+        role_print(identity_role(client->identity), scope.role);
+    }
+    return scope;
+}
+
+bool fs_has_node(const struct client *client, const char *address)
+{
+    struct cluster_map *map = map_watch_newest(client->watch);
+    bool has = false;
+
+    for (size_t i = 0; i < map->n_nodes && !has; i++) {
+        has = strcmp(map->nodes[i].address, address) == 0;
+    }
+    cluster_map_unref(map);
+    return has;
+}
+
+bool fs_is_cluster_of(const struct client *client, const char *source)
+{
+    return mount_overlap_is_cluster(&client->config, client->map, source);
+}
+
+void fs_gain_writable_mount(struct client *client)
+{
+    if (client->config.atime != ATIME_NONE) {
+        atime_writer_record_all(client->atimes);
+    }
 }
 
 void fs_cancel_waits(struct client *client)
@@ -580,7 +620,7 @@ static int flush_at_end(struct client *client)
         return 0;
     }
     rc = fs_syncfs(client, &why);
-    if (rc != 0) {
+    if (!fs_outage_leave_unsaved(client) && rc != 0) {
         log_error("unmounted with data loss reason=\"%s\"", why.text);
         fs_outage_log_unsaved(client);
     }

@@ -104,8 +104,10 @@ struct client {
     uint32_t ops_max CACHED;
     /* Atomic: file_store_config.newest_policy. */
     uint32_t default_policy CACHED;
-    uint32_t spilling CACHED; /* atomic: file_store_config.spilling */
-    uint64_t n_lost HINT;     /* atomic: number of sessions that have expired */
+    uint32_t spilling CACHED;       /* atomic: file_store_config.spilling */
+    uint32_t orphan_after_s CACHED; /* atomic: as in file_store_config */
+    uint64_t n_expired HINT;    /* atomic: number of sessions that have ended */
+    uint64_t n_lost HINT;       /* atomic: how often a session has timed out */
     bool has_lost_slots CACHED; /* atomic: a restore has undone slot moves */
     /* Sends all cached changes when a map has draining realms. After
      * fs_expect_disconnect(), it ends the retries once all are saved. */

@@ -135,6 +135,8 @@ static void follow_write_rules(struct client *client,
                                  cluster_classes_may_narrow(map));
     __atomic_store_n(&client->spilling, cluster_classes_spilling(map),
                      __ATOMIC_RELAXED);
+    __atomic_store_n(&client->orphan_after_s, map->orphan_after_s,
+                     __ATOMIC_RELAXED);
 }
 
 /* The caches learn of a move before any request goes to the new shard. The

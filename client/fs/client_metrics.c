@@ -55,7 +55,7 @@ static void write_session(FILE *page, struct client *client)
                  session_alive_until(client->session) > clock_boot_ms());
     metric_write(page, "gabion_mount_sessions_lost_total", METRIC_COUNTER,
                  "Sessions that have expired",
-                 (double)__atomic_load_n(&client->n_lost, __ATOMIC_RELAXED));
+                 (double)__atomic_load_n(&client->n_expired, __ATOMIC_RELAXED));
     metric_write(page, "gabion_mount_leases", METRIC_GAUGE,
                  "Directories under an exclusive lease",
                  (double)name_cache_n_leased(client->names));

@@ -15,6 +15,7 @@
 
 #include "client/api/fs_known.h"
 #include "client/fs/client.h"
+#include "client/meta/session_journal.h"
 #include "client/meta/session_promise.h"
 #include "client/meta/session_replay.h"
 #include "client/name/inspect_cache.h"
@@ -60,12 +61,24 @@ static void lost(void *context, uint64_t number)
     struct client *client = context;
 
     (void)__atomic_add_fetch(&client->n_lost, 1, __ATOMIC_RELAXED);
+    (void)__atomic_add_fetch(&client->n_expired, 1, __ATOMIC_RELAXED);
     session_marker_set(client->mark, number);
     lease_renewer_session_lost(client->renewer);
     leases_session_lost(client->leases);
     if (client->locks != NULL) {
         file_store_session_lost(client->files);
         file_locks_session_lost(client->locks);
+    }
+}
+
+/* session_config.woken */
+static void woken(void *context)
+{
+    struct client *client = context;
+
+    (void)__atomic_add_fetch(&client->n_lost, 1, __ATOMIC_RELAXED);
+    if (client->locks != NULL) {
+        file_locks_requeue(client->locks);
     }
 }
 
@@ -198,13 +211,15 @@ static void deferred(void *context, size_t n_queued)
 }
 
 /* Whether another client has taken away a file that this mount had written
- * under a temporary name. It may be the copy of one that is to be removed. */
+ * under a temporary name. It may be the copy of one that is to be removed. A
+ * replay does not know which files the mount has written. */
 static bool has_lost_copy(const struct client *client,
                           const Gabion__Op *op,
                           int rc)
 {
     return op->body_case == GABION__OP__BODY_RENAME && rc == -ENOENT &&
-           inode_info_of(client->inodes, op->rename->ino).was_written;
+           (inode_info_of(client->inodes, op->rename->ino).was_written ||
+            session_is_replay(client->session));
 }
 
 /* session_config.refused */
@@ -495,6 +510,8 @@ int client_open_session(struct client *client, struct errmsg *msg)
         .inherited_number =
             client_inheritance(client) != NULL ? client->config.session : 0,
         .wants_grants = client_has_leases(client),
+        .may_be_dormant = client->config.description.load != NULL &&
+                          !client->config.description.is_gateway,
         .qualify = qualify,
         .is_open = is_open,
         .is_referenced = is_referenced,
@@ -507,6 +524,7 @@ int client_open_session(struct client *client, struct errmsg *msg)
         .keep_promises = keep_promises,
         .alive = alive,
         .lost = lost,
+        .woken = woken,
         .attached = attached,
         .reading = reading,
         .list_known = list_known,

@@ -24,6 +24,7 @@
 #include "common/thread/worker.h"
 
 #include "client/fs/fs_impl.h"
+#include "client/inode/inode_pages.h"
 #include "client/inode/inode_size.h"
 #include "client/lock/lock_handover.h"
 
@@ -65,9 +66,10 @@ struct fs_appends {
     struct worker timer;
     pthread_mutex_t mutex;                              /* guards all below */
     struct append_locks retained SAVED_AS(append_lock); /* owned */
-    _Atomic size_t n_retained REBUILT;   /* lets calls skip the mutex */
-    _Atomic bool is_releasing TRANSIENT; /* the timer has unlisted locks */
-    bool is_ticking REBUILT;             /* the timer will run again */
+    _Atomic size_t n_retained REBUILT;     /* lets calls skip the mutex */
+    _Atomic bool is_releasing TRANSIENT;   /* the timer has unlisted locks */
+    _Atomic unsigned n_replying TRANSIENT; /* to writes that retain a lock */
+    bool is_ticking REBUILT;               /* the timer will run again */
     pthread_cond_t request_ended;
     LIST_HEAD(, append_request) requests TRANSIENT; /* borrowed */
 };
@@ -270,7 +272,8 @@ static bool expire(struct fs_appends *appends, bool all)
     (void)pthread_mutex_lock(&appends->mutex);
     for (lock = LIST_FIRST(&appends->retained); lock != NULL; lock = next) {
         next = LIST_NEXT(lock, link);
-        if (all || (lock->is_expiring && ++lock->n_ticks >= RETAINED_TICKS)) {
+        lock->n_ticks += lock->is_expiring && appends->n_replying == 0;
+        if (all || lock->n_ticks >= RETAINED_TICKS) {
             remove_locked(appends, lock);
             LIST_INSERT_HEAD(&expired, lock, link);
         }
@@ -293,18 +296,28 @@ static int64_t tick(void *context)
     return expire(context, false) ? TICK_MS : WORKER_NO_TIMER;
 }
 
-void fs_append_start_timeout(const struct fs_file *handle)
+bool fs_append_begin_reply(const struct fs_file *handle)
 {
     struct fs_appends *appends = handle->client->appends;
+    bool retains = false;
 
     if (appends->n_retained == 0) {
-        return;
+        return false;
     }
     LOCK_GUARD(&appends->mutex);
     for (struct append_lock *lock = LIST_FIRST(&appends->retained);
          lock != NULL; lock = LIST_NEXT(lock, link)) {
         lock->is_expiring = lock->is_expiring || lock->handle == handle;
+        retains |= lock->handle == handle;
     }
+    appends->n_replying += retains;
+    return retains;
+}
+
+void fs_append_end_reply(struct fs_appends *appends)
+{
+    assert(appends->n_replying > 0);
+    appends->n_replying--;
 }
 
 void fs_append_release(const struct fs_file *handle)
@@ -438,6 +451,68 @@ static void end_request(struct fs_appends *appends,
     (void)pthread_cond_broadcast(&appends->request_ended);
 }
 
+/* ------------------------------------------------------- flags of one call */
+
+/* A WRITE has the flags of the descriptor, and not RWF_APPEND or RWF_NOAPPEND
+ * (fuse_write_flags()). They show only in its offset, and in the caller's
+ * system call, which takes longer to examine than a small write takes. */
+
+static bool is_at_owned_end(const struct fs_file *handle, uint64_t offset)
+{
+    return inode_info(handle->inode).is_owned && cached_size(handle) == offset;
+}
+
+/* The kernel does not begin an append before the end of its own last write. A
+ * mistake would overwrite data, so that must also be the end of the file. */
+static bool is_before_end(const struct fs_file *handle, uint64_t offset)
+{
+    uint64_t least = inode_size_kernel_end(handle->inode).least;
+    Gabion__Attr attr;
+
+    return offset < least &&
+           fs_attr_pending(handle->client, inode_number(handle->inode),
+                           &attr) == 0 &&
+           attr.size == least;
+}
+
+bool fs_append_is_overruled(const struct fs_caller *caller,
+                            const struct fs_file *handle,
+                            const struct fs_io *io)
+{
+    bool continues = io->offset > 0 &&
+                     io->offset == inode_info(handle->inode).append_end &&
+                     io->offset == inode_size_kernel_end(handle->inode).most;
+
+    assert(io->is_append);
+    if (io->probe == NULL || continues || is_at_owned_end(handle, io->offset)) {
+        return false;
+    }
+    switch (io->probe((uint32_t)caller->pid).kind) {
+    case SYSTEM_CALL_OVERWRITE:
+        return true;
+    case SYSTEM_CALL_WRITE:
+    case SYSTEM_CALL_APPEND:
+        return false;
+    default:
+        return is_before_end(handle, io->offset);
+    }
+}
+
+bool fs_append_is_requested(const struct fs_caller *caller,
+                            const struct fs_file *handle,
+                            const struct fs_io *io)
+{
+    struct kernel_end end;
+
+    assert(!io->is_append);
+    if (io->probe == NULL || is_at_owned_end(handle, io->offset)) {
+        return false;
+    }
+    end = inode_size_kernel_end(handle->inode);
+    return io->offset >= end.least && io->offset <= end.most &&
+           io->probe((uint32_t)caller->pid).kind == SYSTEM_CALL_APPEND;
+}
+
 /* ----------------------------------------------------------------- appends */
 
 static int append(const struct fs_caller *caller,
@@ -477,6 +552,15 @@ static int append(const struct fs_caller *caller,
     return rc != 0 ? rc : release_rc;
 }
 
+/* Whether the file ends elsewhere than the cache expects after the append. */
+static bool has_other_end(const struct fs_file *handle, const struct fs_io *io)
+{
+    struct file_attr attr = { .size = 0 };
+
+    file_overlay_attr(handle->file, &attr);
+    return attr.size != io->offset + io->size;
+}
+
 int fs_append_data(const struct fs_caller *caller,
                    struct fs_file *handle,
                    const struct fs_io *io,
@@ -493,6 +577,9 @@ int fs_append_data(const struct fs_caller *caller,
     begin_request(handle, &request);
     rc = append(caller, handle, io, data);
     end_request(handle->client->appends, &request, io->size);
+    if (rc == 0 && has_other_end(handle, io)) {
+        inode_pages_mark_stale(handle->inode, 0);
+    }
     return rc;
 }
 

@@ -7,6 +7,7 @@
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/api/fs_outage.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
 #include "client/inode/inode_pages.h"
@@ -83,20 +84,16 @@ void fs_cache_detach(struct client *client)
 
 /* -------------------------------------------------------------------- open */
 
-/* A reader bypasses the cache if other clients keep changing the file, because
- * each read would need a refresh.
- *
- * An appender bypasses it because the kernel would cache the data at its own
- * idea of the end of the file, and split writes at page boundaries. Other
+/* An appender bypasses the cache because the kernel would cache the data at its
+ * own idea of the end of the file, and split writes at page boundaries. Other
  * writers do not, because their direct writes would cross mapped pages. Only a
- * write-only file never needs a shared mapping. */
+ * write-only file never needs a shared mapping.
+ *
+ * A reader never bypasses it. The kernel would end an asynchronous read at its
+ * own size, without a request (fuse_direct_IO()). */
 static bool must_bypass(const struct fs_file *handle, bool can_map_uncached)
 {
-    if (!fs_is_writable(handle)) {
-        return can_map_uncached && !handle->is_new &&
-               inode_is_contended(handle->inode, handle->data_version);
-    }
-    return (handle->flags & O_APPEND) != 0 &&
+    return fs_is_writable(handle) && (handle->flags & O_APPEND) != 0 &&
            (can_map_uncached || !fs_is_read_write(handle));
 }
 
@@ -116,16 +113,14 @@ struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
                                   fs_attr_last(file->inode).size)) {
         inode_pages_await(file->inode, clock_mono_ms() + OPEN_REFRESH_MS);
     }
+    inode_size_opened(file->inode);
     atime_writer_follow(client->atimes, file->inode,
                         (struct file_access){
                             .counts = file->has_valid_pages &&
                                       (file->flags & O_NOATIME) == 0 &&
                                       (file->flags & O_ACCMODE) != O_WRONLY });
-    /* Reads from the cache do not reach the client, so the open updates the
-     * access time in their place. */
-    if (file->has_valid_pages &&
-        (file->flags & (O_ACCMODE | O_NOATIME)) == O_RDONLY &&
-        atime_writer_record(client->atimes, file->inode)) {
+    if (file->has_valid_pages && fs_is_reader(file) &&
+        atime_writer_expect_read(client->atimes, file->inode)) {
         fs_cache_invalidate_attr(client, inode_number(file->inode));
     }
     return (struct fs_cache_mode){ .bypass = file->bypasses_cache,
@@ -190,6 +185,9 @@ void fs_cache_getattr(struct fs_file *file,
     }
     inode_pages_begin_getattr(result.inode);
     rc = fs_revalidate(client, result.inode, true, &result.attr);
+    if (rc == 0 && fs_is_reader(file)) {
+        atime_writer_confirm_read(client->atimes, result.inode);
+    }
     /* A refresh would make the kernel discard the reply. */
     is_urgent = rc == 0 && fs_cache_lower_size(client, result.inode, thread);
     if (rc != 0) {
@@ -258,11 +256,11 @@ static void finish_stat(struct getattr_result *result, uint32_t thread)
     }
 }
 
-void fs_cache_stat(struct client *client,
-                   uint32_t thread,
-                   uint64_t ino,
-                   fs_attr_cb *done,
-                   void *context)
+bool fs_cache_try_stat(struct client *client,
+                       uint32_t thread,
+                       uint64_t ino,
+                       fs_attr_cb *done,
+                       void *context)
 {
     struct getattr_result result = {
         .client = client, .use = ATTR_FOR_STAT, .done = done, .context = context
@@ -272,6 +270,10 @@ void fs_cache_stat(struct client *client,
     if (rc == 0) {
         rc = fs_revalidate(client, result.inode, false, &result.attr);
     }
+    if (rc != 0 && fs_outage_ends_wait()) {
+        inode_put(result.inode);
+        return false;
+    }
     if (rc == -ENOENT && fs_cache_is_left_behind(client, thread, ino)) {
         done(context, -ESTALE, NULL);
     } else if (rc != 0) {
@@ -280,6 +282,18 @@ void fs_cache_stat(struct client *client,
         finish_stat(&result, thread);
     }
     inode_put(result.inode);
+    return true;
+}
+
+void fs_cache_stat(struct client *client,
+                   uint32_t thread,
+                   uint64_t ino,
+                   fs_attr_cb *done,
+                   void *context)
+{
+    bool is_done = fs_cache_try_stat(client, thread, ino, done, context);
+
+    assert(is_done);
 }
 
 /* ------------------------------------------------------------------- write */
@@ -289,6 +303,7 @@ struct write_result {
     struct fs_io io;
     fs_written_cb *done;
     void *context;
+    bool is_abandoned; /* its caller has got EINTR */
 };
 
 static void finish_write(const void *argument)
@@ -299,19 +314,16 @@ static void finish_write(const void *argument)
         inode_size_extended(result->handle->inode,
                             result->io.offset + result->io.size);
     }
-    if (result->io.is_append) {
-        fs_append_start_timeout(result->handle);
+    if (result->is_abandoned) {
+        inode_size_missed_write(result->handle->inode);
     }
+    struct fs_appends *appends = result->handle->client->appends;
+    bool retains = fs_append_begin_reply(result->handle);
+
     result->done(result->context, result->io.size);
-}
-
-/* Whether the file ends elsewhere than the cache expects after the append. */
-static bool has_other_end(const struct fs_file *handle, const struct fs_io *io)
-{
-    struct file_attr attr = { .size = 0 };
-
-    file_overlay_attr(handle->file, &attr);
-    return attr.size != io->offset + io->size;
+    if (retains) {
+        fs_append_end_reply(appends);
+    }
 }
 
 /* Another client may have moved the file and removed its old directories. Then
@@ -443,9 +455,12 @@ int fs_cache_write(const struct fs_caller *caller,
                    const void *data,
                    fs_written_cb *done)
 {
-    const struct write_result result = { file, *io, done, caller->context };
+    struct write_result result = { file, *io, done, caller->context, false };
     int rc;
 
+    result.io.is_append =
+        io->is_append && !fs_append_is_overruled(caller, file, io);
+    io = &result.io;
     if (!io->is_writeback) {
         inode_size_await_lowering(file->inode, io->offset + io->size);
     }
@@ -458,12 +473,10 @@ int fs_cache_write(const struct fs_caller *caller,
     if (rc != 0) {
         return rc;
     }
+    result.is_abandoned = meta_client_is_interrupted(file->client->meta);
     inode_pages_note_write(file->inode);
     if (!io->is_writeback) {
         fs_cache_expect_growth(file->client, file->inode, io->offset);
-    }
-    if (io->is_append && has_other_end(file, io)) {
-        inode_pages_mark_stale(file->inode, 0);
     }
     if (file->bypasses_cache && !io->is_cached) {
         inode_pages_mark_stale(file->inode, io->offset);

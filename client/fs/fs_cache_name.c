@@ -67,6 +67,23 @@ static int error_of_missing_name(struct client *client, uint64_t directory)
     return rc != 0 ? rc : -ENOENT;
 }
 
+static int begin_checked(struct client *client,
+                         const struct fs_cache_name *name,
+                         struct fs_lookup *ret_lookup)
+{
+    int rc = fs_lookup_begin(client, name->parent, name->name, ret_lookup);
+    int check_rc = 0;
+
+    if (name->check != NULL && (rc == 0 || rc == -ENOENT)) {
+        check_rc =
+            name->check(name->context, rc == 0 ? ret_lookup->attr.ino : 0);
+    }
+    if (rc == 0 && check_rc != 0) {
+        inode_put(ret_lookup->inode);
+    }
+    return check_rc != 0 ? check_rc : rc;
+}
+
 int fs_cache_lookup(struct client *client,
                     const struct fs_cache_name *name,
                     struct fs_entry *ret_entry,
@@ -91,7 +108,7 @@ int fs_cache_lookup(struct client *client,
     if (find_lost_create(client, name, ret_entry)) {
         return 0;
     }
-    rc = fs_lookup_begin(client, name->parent, name->name, &lookup);
+    rc = begin_checked(client, name, &lookup);
     checked.stamp = lookup.query.stamp;
     checked.inode = rc == 0 ? lookup.inode : NULL;
     checked.attr = &lookup.attr;

@@ -26,6 +26,7 @@
 #include "client/api/fs_snapshot.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/ledger/ledger_journal.h"
 
 #define OFFSET_DOT    1u
 #define OFFSET_DOTDOT 2u
@@ -135,7 +136,9 @@ int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
         return rc;
     }
     dir->error_seq = leases_error_seq(client->leases);
-    rc = fs_attr_get(client, dir->inode, &attr);
+    /* `sync -f` opens a mount point, also during an outage. A listing still
+     * waits. */
+    rc = fs_mounted_attr_get(client, dir->inode, &attr);
     if (rc != 0 || !S_ISDIR(attr.mode)) {
         fs_closedir(dir);
         return rc != 0 ? fs_stale_unless_directory(client, ino, rc) : -ENOTDIR;
@@ -162,17 +165,16 @@ bool fs_cache_is_left_behind(struct client *client,
 }
 
 /* The front end may cache the listing of a directory that no other client can
- * change. Reads from its cache do not reach the client, so the open updates the
- * access time in their place. */
+ * change. Reads from its cache do not reach the client, so it is dropped if a
+ * listing would update the access time. */
 struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir)
 {
     bool is_valid;
 
     inode_table_expect_lookups(dir->client->inodes);
     dir->is_cached = inode_pages_open_listing(dir->inode, &is_valid);
-    if (is_valid) {
-        (void)atime_writer_record(dir->client->atimes, dir->inode);
-    }
+    is_valid =
+        is_valid && !atime_writer_is_due(dir->client->atimes, dir->inode);
     return (struct fs_cache_mode){ .bypass = !dir->is_cached,
                                    .is_valid = is_valid };
 }
@@ -188,6 +190,7 @@ int fs_fsyncdir(struct fs_dir *dir)
     bool has_loss =
         unsaved_take_loss(&dir->client->unsaved, inode_number(dir->inode));
 
+    ledger_shrink_journal(dir->client->config.ledger);
     return atomic_exchange(&dir->has_loss, false) || has_loss ? -EIO : rc;
 }
 
@@ -396,7 +399,8 @@ static bool add_dirent(struct listing *listing, const struct fs_dirent *dirent)
 
 /* Add the entry with its attributes, which counts as a lookup. They are omitted
  * for a front end with a cache in which it may not keep the name, and for a
- * directory that it would have to move (client/name/rename_guard.h). */
+ * directory that it would have to move (client/name/rename_guard.h), and if it
+ * would drop another directory with the mounts below that. */
 static bool add_with_attr(struct listing *listing,
                           struct fs_dirent dirent,
                           const struct name_query *query,
@@ -404,12 +408,15 @@ static bool add_with_attr(struct listing *listing,
 {
     struct client *client = listing->dir->client;
     uint64_t parent = inode_number(listing->dir->inode);
+    uint64_t known =
+        inode_name_find_directory(client->inodes, parent, dirent.name);
     struct fs_entry result;
     Gabion__Attr attr;
     int64_t name_ms;
 
     if (!fs_attr_found(client, inode, query, &attr) ||
-        inode_name_must_move(inode, parent)) {
+        inode_name_must_move(inode, parent) ||
+        (known != 0 && known != attr.ino && client->cache.device != 0)) {
         return add_dirent(listing, &dirent);
     }
     name_ms = inode_export_name(inode, parent, query->stamp, query->is_shared);

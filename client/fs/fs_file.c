@@ -351,6 +351,10 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
     if (file->has_cache) {
         inode_pages_close(file->inode, file->flags);
     }
+    if (file->has_cache && fs_is_reader(file) &&
+        atime_writer_assume_read(file->client->atimes, file->inode)) {
+        fs_cache_invalidate_attr(file->client, ino);
+    }
     if (file->has_written_back) {
         mapped_files_note_close(&file->client->mapped, file->client->inodes,
                                 ino);

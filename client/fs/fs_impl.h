@@ -54,6 +54,12 @@ struct fs_file {
 
 #define FS_XATTR_CAPABILITY "security.capability"
 
+/* Whether the handle exists for reads that update the access time. */
+static inline bool fs_is_reader(const struct fs_file *handle)
+{
+    return (handle->flags & (O_ACCMODE | O_NOATIME)) == O_RDONLY;
+}
+
 static inline bool fs_is_writable(const struct fs_file *handle)
 {
     return (handle->flags & O_ACCMODE) != O_RDONLY;
@@ -200,6 +206,25 @@ void fs_fill_entry(const struct client *client,
                    const Gabion__Attr *attr,
                    int64_t name_ms,
                    struct fs_entry *ret_entry);
+
+/* ------------------------------------------------------------- fs_cut_off.c */
+
+/* Whether the shard of this inode is down. */
+bool fs_is_cut_off(const struct client *client, uint64_t ino);
+
+/* Between these calls, the thread waits only while that is false. `client` may
+ * be NULL, and it then waits as usual. */
+void fs_cut_off_begin(const struct client *client, uint64_t ino);
+void fs_cut_off_end(void);
+
+/* The last known attributes, for a reply that no lease covers. */
+Gabion__Attr fs_take_last_attr(struct inode *inode);
+
+/* fs_attr_get() of a directory that may be mounted, or else those while it is
+ * cut off. */
+MUST_CHECK int fs_mounted_attr_get(struct client *client,
+                                   struct inode *dir,
+                                   Gabion__Attr *ret_attr);
 
 /* -------------------------------------------------------------- fs_handle.c */
 
@@ -613,9 +638,22 @@ MUST_CHECK int fs_append_data(const struct fs_caller *caller,
                               const struct fs_io *io,
                               const void *data);
 
-/* Start the timeout of a lock that the handle's last append has retained. Call
- * when the append is reported as complete. */
-void fs_append_start_timeout(const struct fs_file *handle);
+/* Whether a write through a descriptor with O_APPEND has RWF_NOAPPEND. */
+bool fs_append_is_overruled(const struct fs_caller *caller,
+                            const struct fs_file *handle,
+                            const struct fs_io *io);
+
+/* Whether any other write has RWF_APPEND. Call under the lease of its bytes, so
+ * that no other client moves the end unnoticed. */
+bool fs_append_is_requested(const struct fs_caller *caller,
+                            const struct fs_file *handle,
+                            const struct fs_io *io);
+
+/* Call before a write is reported as complete. Returns whether it has retained
+ * a lock. Its timeout then starts with fs_append_end_reply(), because the reply
+ * may be held up. */
+bool fs_append_begin_reply(const struct fs_file *handle);
+void fs_append_end_reply(struct fs_appends *appends);
 
 /* Release a lock that the handle's last append has retained, because the write
  * has failed or the file is being closed. */
@@ -690,3 +728,11 @@ MUST_CHECK int fs_snapshots_init(struct client *client,
                                  struct errmsg *msg);
 void fs_snapshots_stop(struct fs_snapshots *all); /* NULL is allowed */
 void fs_snapshots_free(struct fs_snapshots *all); /* NULL is allowed */
+
+/* fs_cache_stat(). Returns false, without calling `done`, if
+ * fs_outage_ends_wait() has ended it. */
+bool fs_cache_try_stat(struct client *client,
+                       uint32_t thread,
+                       uint64_t ino,
+                       fs_attr_cb *done,
+                       void *context);

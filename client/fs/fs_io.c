@@ -121,6 +121,17 @@ static int drop_privileges(const struct fs_caller *caller,
                : 0;
 }
 
+static int append_instead(const struct fs_caller *caller,
+                          struct fs_file *handle,
+                          struct fs_io io,
+                          const void *data)
+{
+    int rc = drop_privileges(caller, handle, &io);
+
+    io.is_append = true;
+    return rc != 0 ? rc : fs_append_data(caller, handle, &io, data);
+}
+
 /* The lease comes first, because it brings the mode. Xattrs need a query, which
  * would recall the other writers, so such a file is leased whole. */
 static int write_at(const struct fs_caller *caller,
@@ -143,6 +154,10 @@ static int write_at(const struct fs_caller *caller,
     rc = leases_begin_write(handle->client->leases, &write);
     if (rc != 0) {
         return rc;
+    }
+    if (fs_append_is_requested(caller, handle, io)) {
+        leases_end_write(handle->client->leases, &write);
+        return append_instead(caller, handle, *io, data);
     }
     rc = file_drop_overtaken(handle->file, false);
     rc = rc != 0 ? rc : fs_check_write_flags(handle, &write, false);
@@ -172,6 +187,9 @@ static int write_data(const struct fs_caller *caller,
     if (rc == 0 && !io->is_writeback) { /* file_write() skips what was done */
         rc = call_step_begin(handle->client->session, STEP_WRITE);
         rc = rc == STEP_WAS_DONE ? 0 : rc;
+    }
+    if (is_synced(handle, io)) {
+        file_expect_synced_write(handle->file);
     }
     if (rc == 0) {
         rc = io->is_append ? fs_append_data(caller, handle, io, data)

@@ -13,11 +13,6 @@
 /* How long the reply with a name is taken to be on its way to the cache. */
 #define ENTRY_TRANSIT_MS 50
 
-void fs_known_index_names(struct client *client)
-{
-    inode_name_start_index(client->inodes);
-}
-
 static void describe(struct client *client,
                      struct inode *inode,
                      struct fs_known *ret_known)
@@ -116,6 +111,43 @@ uint64_t fs_known_st_ino(const struct client *client, uint64_t ino)
 uint64_t fs_known_at(struct client *client, uint64_t parent, const char *name)
 {
     return inode_name_find(client->inodes, parent, name);
+}
+
+uint64_t fs_known_directory_at(struct client *client,
+                               uint64_t parent,
+                               const char *name)
+{
+    return inode_name_find_directory(client->inodes, parent, name);
+}
+
+void fs_known_let_go(struct client *client, uint64_t parent, const char *name)
+{
+    inode_name_let_go(client->inodes, parent, name);
+}
+
+void fs_known_path(struct client *client, uint64_t ino, char ret_path[PATH_MAX])
+{
+    ret_path[0] = '\0';
+    if (ino != client->root) {
+        inode_name_path(client->inodes, ino, ret_path, PATH_MAX - 1);
+        memcpy(ret_path + strlen(ret_path), "/", sizeof "/");
+    }
+}
+
+bool fs_known_repeat_entry(struct client *client,
+                           uint64_t ino,
+                           struct fs_entry *ret_entry)
+{
+    struct fs_known known;
+
+    if (!fs_known_get(client, ino, &known) || !fs_known_ref(client, ino)) {
+        return false;
+    }
+    *ret_entry = (struct fs_entry){ .ino = ino,
+                                    .generation = known.generation,
+                                    .attr.stat = known.stat };
+    fs_cache_invalidate_attr(client, ino);
+    return true;
 }
 
 int fs_known_list(struct client *client, uint64_t **ret_inos, size_t *ret_n)

@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 
+#include "client/api/mount_overlap.h"
 #include "client/fs/fs_impl.h"
 
 /* A lookup whose inode has no name is repeated: at once, and then with pauses
@@ -13,6 +14,9 @@
 #define QUICK_ATTEMPTS 10u
 #define PATIENCE_MS    5000
 #define PAUSE_MS       10
+
+/* No path has more names. */
+#define DEPTH_MAX (PATH_MAX / 2u)
 
 bool fs_is_dots(const char *name)
 {
@@ -142,6 +146,46 @@ static int find_parent(struct client *client,
     }
     *ret_parent = attr.ino;
     return 0;
+}
+
+/* A confined client must not ask for an inode outside its realm. */
+static bool is_in_realm_of(struct client *client, uint64_t ino, uint64_t top)
+{
+    struct cluster_map *map = map_watch_newest(client->watch);
+    bool is = cluster_map_is_within(map, ino_realm(ino), ino_realm(top));
+
+    cluster_map_unref(map);
+    return is;
+}
+
+int fs_find_depth(struct client *client,
+                  uint64_t ino,
+                  uint64_t top,
+                  unsigned *ret_depth)
+{
+    for (unsigned depth = 0; depth < DEPTH_MAX; depth++) {
+        Gabion__Attr attr;
+        int rc = is_in_realm_of(client, ino, top)
+                     ? leases_flush_inode(client->leases, ino)
+                     : -ENOENT;
+
+        rc = rc != 0 ? rc : meta_client_get_attr(client->meta, ino, &attr);
+        if (rc != 0) {
+            return rc == -ESTALE ? -ENOENT : rc;
+        }
+        if (!S_ISDIR(attr.mode)) {
+            return -ENOTDIR;
+        }
+        if (ino == top) {
+            *ret_depth = depth;
+            return 0;
+        }
+        if (ino == client->root || ino == FILESYSTEM_ROOT || attr.nlink == 0) {
+            return -ENOENT;
+        }
+        ino = attr.parent;
+    }
+    return -ELOOP;
 }
 
 /* Another mount may own the file through the lease of its directory, and have

@@ -221,3 +221,14 @@ int fs_cache_write_all_mapped(struct client *client)
     free(inos);
     return rc;
 }
+
+int fs_cache_list_stored(struct client *client,
+                         uint64_t **ret_inos,
+                         size_t *ret_n)
+{
+    *ret_inos = NULL;
+    *ret_n = 0;
+    return inode_pages_may_any_be_mapped(client->inodes)
+               ? inode_pages_list_mapped(client->inodes, ret_inos, ret_n)
+               : 0;
+}

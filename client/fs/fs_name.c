@@ -12,6 +12,8 @@
 #include "common/feature.h"
 #include "proto/wire.h"
 
+#include "client/fs/fs_confined.h"
+#include "client/fs/fs_encryption.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_handover.h"
 #include "client/inode/layout_cache.h"
@@ -212,6 +214,7 @@ static int create_inode(const struct fs_caller *caller,
     removal_series_end(&client->removals, caller->pid);
     inode_name_set(*ret_inode, body->parent, name);
     body->name = wire_text(name);
+    body->mode &= ~fs_confined_bits(client, body->mode);
     body->umask = caller->umask & 0777u;
     body->uid = caller->uid;
     body->gid = caller->gid;
@@ -308,7 +311,7 @@ int fs_mknod(const struct fs_caller *caller,
 {
     Gabion__Create body = GABION__CREATE__INIT;
 
-    if (caller->client->is_squashed && root_only_node(mode, rdev)) {
+    if (fs_confined_applies(caller->client) && root_only_node(mode, rdev)) {
         return -EPERM;
     }
     body.parent = parent;
@@ -477,6 +480,12 @@ static int add_link(struct client *client,
 
     if (rc == 0 && ino_realm(ino) != ino_realm(parent)) {
         rc = -EXDEV;
+    }
+    if (rc == 0) {
+        rc = fs_confined_check(client, ino);
+    }
+    if (rc == 0) {
+        rc = fs_encryption_check_link(client, ino, parent);
     }
     if (rc == 0) {
         rc = fs_charge_link(client, ino, parent, &arrival);

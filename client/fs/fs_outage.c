@@ -1,6 +1,5 @@
 #include "client/api/fs_outage.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -12,14 +11,11 @@
 #include "client/api/fs_snapshot.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
-#include "client/ledger/ledger.h"
+#include "client/ledger/ledger_journal.h"
+#include "client/quota/quotas.h"
 
 /* How many files, and how many inodes of deferred ops, the log names. */
 #define NAMED_MAX 100u
-
-/* The client whose root this thread is fetching, if that result can be done
- * without. Borrowed. */
-static thread_local const struct client *fetching;
 
 /* ---------------------------------------------------------- what is missing */
 
@@ -113,6 +109,16 @@ bool fs_outage_find(struct client *client, struct errmsg *msg)
     return is_found;
 }
 
+bool fs_outage_is_refused(struct client *client, struct errmsg *msg)
+{
+    return map_watch_is_refused(client->watch, msg);
+}
+
+bool fs_outage_has_bad_identity(struct client *client)
+{
+    return map_watch_has_bad_identity(client->watch);
+}
+
 /* -------------------------------------------------------- what is not saved */
 
 struct unsaved_files {
@@ -164,18 +170,19 @@ void fs_outage_log_unsaved(struct client *client)
     }
 }
 
+bool fs_outage_leave_unsaved(struct client *client)
+{
+    struct ledger *ledger = client->config.ledger;
+    bool is_left = ledger_end_journal(ledger);
+
+    if (is_left) {
+        log_warn("the unsaved changes wait for the next mount journal=%s",
+                 ledger_journal_about(ledger)->path);
+    }
+    return is_left;
+}
+
 /* ----------------------------------------------------------------- the root */
-
-static bool is_cut_off(const struct client *client)
-{
-    return session_is_down(client->session,
-                           meta_client_shard(client->meta, client->root));
-}
-
-bool fs_outage_ends_wait(void)
-{
-    return fetching != NULL && is_cut_off(fetching);
-}
 
 /* The root of a snapshot never changes. */
 static int get_snapshot_root(struct client *client, struct fs_attr *ret_attr)
@@ -187,7 +194,7 @@ static int get_snapshot_root(struct client *client, struct fs_attr *ret_attr)
     (void)pthread_mutex_lock(&known->lock);
     last = known->snapshot_attr;
     (void)pthread_mutex_unlock(&known->lock);
-    fetching = last.stat.st_mode != 0 ? client : NULL;
+    fs_cut_off_begin(last.stat.st_mode != 0 ? client : NULL, client->root);
     rc = fs_outage_ends_wait()
              ? -EINTR
              : fs_snapshot_getattr(client, client->snapshot_root, ret_attr);
@@ -198,7 +205,7 @@ static int get_snapshot_root(struct client *client, struct fs_attr *ret_attr)
         *ret_attr = last;
         rc = 0;
     }
-    fetching = NULL;
+    fs_cut_off_end();
     return rc;
 }
 
@@ -283,30 +290,13 @@ void client_load_space(struct client *client, const Gabion__SavedSpace *saved)
                           .f_namemax = NAME_LENGTH_MAX };
 }
 
-/* The kernel requests the attributes of an open directory to revalidate its
- * listing, which must not be served without a lease. */
-static Gabion__Attr take_last_attr(struct inode *inode)
-{
-    if (inode_info(inode).n_open > 0) {
-        inode_pages_mark_stale(inode, 0);
-    }
-    return inode_last_attr(inode);
-}
-
 static int get_live_root(struct client *client, Gabion__Attr *ret_attr)
 {
-    struct inode *root = client->root_inode;
-    int rc;
+    int rc = fs_mounted_attr_get(client, client->root_inode, ret_attr);
 
-    fetching = inode_last_attr(root).mode != 0 ? client : NULL;
-    rc = fs_outage_ends_wait() ? -EINTR : fs_attr_get(client, root, ret_attr);
-    if (rc != 0 && fs_outage_ends_wait()) {
-        *ret_attr = take_last_attr(root);
-        rc = 0;
-    } else if (rc == 0) {
+    if (rc == 0) {
         client_record_root(client);
     }
-    fetching = NULL;
     return rc;
 }
 
@@ -321,7 +311,6 @@ void fs_outage_stat_root(struct client *client,
                                   .context = context };
     int rc;
 
-    assert(fetching == NULL);
     if (client->snapshot_root != 0) {
         struct fs_attr attr;
 
@@ -386,18 +375,40 @@ int fs_outage_statfs_root(struct client *client, struct statvfs *ret_stat)
     uint64_t ino = client->snapshot_root != 0 ? 0 : client->root;
     int rc;
 
-    assert(fetching == NULL);
-    fetching = client;
-    rc = is_cut_off(client) ? -EINTR : fs_statfs(client, ino, ret_stat);
-    fetching = NULL;
+    fs_cut_off_begin(client, client->root);
+    rc = fs_is_cut_off(client, client->root) ? -EINTR
+                                             : fs_statfs(client, ino, ret_stat);
+    fs_cut_off_end();
     if (rc == 0) {
         record_root(client, ret_stat);
     }
     /* A successor's first query fails before it counts as cut off. */
     return rc == -ETIMEDOUT || rc == -EHOSTUNREACH ||
-                   (rc != 0 && is_cut_off(client))
+                   (rc != 0 && fs_is_cut_off(client, client->root))
                ? get_last_space(client, ret_stat)
                : rc;
+}
+
+/* The quotas are in shard 0, as is the root of the filesystem. */
+void fs_outage_limit_statfs(const struct fs_caller *caller,
+                            struct statvfs *stat)
+{
+    struct client *client = caller->client;
+    struct statvfs limited = *stat;
+    struct fs_caller known;
+
+    if (client->snapshot_root != 0 || !session_has_quotas(client->session) ||
+        fs_is_cut_off(client, client->root) ||
+        fs_is_cut_off(client, FILESYSTEM_ROOT)) {
+        return;
+    }
+    known = fs_identify(caller);
+    fs_cut_off_begin(client, FILESYSTEM_ROOT);
+    if (quotas_limit_statfs_of_owner(client->quotas, known.uid, known.gid,
+                                     &limited) == 0) {
+        *stat = limited;
+    }
+    fs_cut_off_end();
 }
 
 /* -------------------------------------------------------- other directories */
@@ -429,6 +440,22 @@ bool fs_outage_covers(struct client *client,
     return true;
 }
 
+bool fs_outage_try_stat(struct client *client,
+                        uint32_t thread,
+                        uint64_t ino,
+                        fs_attr_cb *done,
+                        void *context)
+{
+    bool is_done;
+
+    if (S_ISDIR(find_last_attr(client, ino).mode)) {
+        fs_cut_off_begin(client, ino);
+    }
+    is_done = fs_cache_try_stat(client, thread, ino, done, context);
+    fs_cut_off_end();
+    return is_done;
+}
+
 void fs_outage_stat_last(struct client *client,
                          uint64_t ino,
                          fs_attr_cb *done,
@@ -443,7 +470,7 @@ void fs_outage_stat_last(struct client *client,
         done(context, rc, NULL);
         return;
     }
-    result.attr = take_last_attr(result.inode);
+    result.attr = fs_take_last_attr(result.inode);
     if (S_ISDIR(result.attr.mode)) {
         reply_stat(&result);
     } else { /* they have been dropped meanwhile */

@@ -1,7 +1,8 @@
 /* The storage policy of a file or directory, as a virtual extended attribute.
  * It is not listed, so a copy made with all attributes inherits the policy of
  * its destination. A second attribute returns why a policy was refused, and a
- * third the coding that data has kept from an earlier default. */
+ * third the coding that data has kept from an earlier default. A fourth is like
+ * the first, but only it can remove encryption. */
 #include <string.h>
 
 #include "cluster/meta/stored_coding.h"
@@ -10,10 +11,12 @@
 
 #define REFUSAL_XATTR "gabion.policy.refusal"
 #define STORED_XATTR  "gabion.policy.stored"
+#define DECRYPT_XATTR "gabion.policy.decrypt"
 
 bool fs_is_policy_xattr(const char *name)
 {
     return strcmp(name, FS_XATTR_POLICY) == 0 ||
+           strcmp(name, DECRYPT_XATTR) == 0 ||
            strcmp(name, REFUSAL_XATTR) == 0 || strcmp(name, STORED_XATTR) == 0;
 }
 
@@ -43,15 +46,16 @@ int fs_submit_policy(struct client *client,
 /* As with chmod(2), only the owner and the superuser may change the policy. */
 static int set_policy(const struct fs_caller *caller,
                       struct inode *inode,
-                      uint32_t owner,
-                      const char *text)
+                      const Gabion__Attr *attr,
+                      const char *text,
+                      bool may_decrypt)
 {
     struct client *client = caller->client;
     struct errmsg msg = { "" };
     uint32_t policy;
     int rc;
 
-    if (!fs_is_privileged(caller) && fs_identify(caller).uid != owner) {
+    if (!fs_is_privileged(caller) && fs_identify(caller).uid != attr->uid) {
         return -EPERM;
     }
     rc = policies_find(&client->policies, text, &policy, &msg);
@@ -61,6 +65,9 @@ static int set_policy(const struct fs_caller *caller,
     if (rc != 0) {
         policies_set_error(&client->policies, caller->pid, &msg);
         return rc;
+    }
+    if (policy_is_encrypted(attr->policy) && !may_decrypt) {
+        policy = policies_encrypt(&client->policies, policy);
     }
     return fs_submit_policy(client, inode, policy);
 }
@@ -72,11 +79,12 @@ int fs_set_policy_xattr(const struct fs_caller *caller,
                         size_t size)
 {
     char text[4 * POLICY_TEXT_SIZE] = "";
+    bool may_decrypt = strcmp(name, DECRYPT_XATTR) == 0;
     struct inode *inode;
     Gabion__Attr attr;
     int rc;
 
-    if (strcmp(name, FS_XATTR_POLICY) != 0) {
+    if (strcmp(name, FS_XATTR_POLICY) != 0 && !may_decrypt) {
         return -EOPNOTSUPP;
     }
     if (size >= sizeof text || memchr(value, '\0', size) != NULL) {
@@ -85,7 +93,7 @@ int fs_set_policy_xattr(const struct fs_caller *caller,
     memcpy(text, value, size);
     rc = fs_get_inode(caller->client, ino, &inode, &attr);
     if (rc == 0) {
-        rc = set_policy(caller, inode, attr.uid, text);
+        rc = set_policy(caller, inode, &attr, text, may_decrypt);
     }
     inode_put(inode);
     return rc;

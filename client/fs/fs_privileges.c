@@ -1,6 +1,7 @@
 /* Removes set-ID bits and capabilities from a file that is being changed. */
 #include "proto/wire.h"
 
+#include "client/fs/fs_confined.h"
 #include "client/fs/fs_impl.h"
 
 int fs_remove_capability(struct client *client, struct inode *inode)
@@ -79,8 +80,8 @@ int fs_drop_privileges(const struct fs_caller *caller,
     struct client *client = caller->client;
     Gabion__Attr attr = GABION__ATTR__INIT;
     int rc = get_privileges(client, inode, setid, &attr);
-    uint32_t mode = setid ? attr.mode : 0;
-    uint32_t bits = mode & S_ISUID;
+    uint32_t mode = setid || fs_confined_applies(client) ? attr.mode : 0;
+    uint32_t bits = mode & (S_ISUID | fs_confined_bits(client, mode));
 
     if (rc != 0) {
         return rc;

@@ -22,6 +22,7 @@
 #include "proto/wire.h"
 
 #include "client/api/fs_whole.h"
+#include "client/fs/fs_encryption.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/layout_cache.h"
 #include "client/quota/quotas.h"
@@ -415,6 +416,15 @@ static int move_name(struct client *client,
     }
     if (ino_realm(rename->parent) != ino_realm(rename->new_parent)) {
         return -EXDEV; /* applications copy, as between filesystems */
+    }
+    rc = fs_encryption_check_rename(client, rename->parent, rename->name,
+                                    rename->new_parent);
+    if (rc == 0 && flags == RENAME_EXCHANGE) {
+        rc = fs_encryption_check_rename(client, rename->new_parent,
+                                        rename->new_name, rename->parent);
+    }
+    if (rc != 0) {
+        return rc;
     }
     resolve_cached(client, rename);
     announcer_before_name_change(&client->announcer, rename->source);

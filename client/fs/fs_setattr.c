@@ -4,7 +4,9 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/timespec.h"
 
+#include "client/fs/fs_confined.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
 #include "client/inode/inode_size.h"
@@ -246,6 +248,9 @@ static int set_metadata(const struct fs_caller *caller,
     body.ino = inode_number(inode);
     fill_body(set, op.now_ns, &body);
     assert(body.valid != 0);
+    if (inode_info(inode).mode != 0) { /* otherwise the shard decides */
+        body.mode &= ~fs_confined_bits(client, inode_info(inode).mode);
+    }
     if (!client->config.sync_data && buffer_change(inode, &body, op.now_ns)) {
         return fs_attr_get(client, inode, ret_attr);
     }
@@ -262,13 +267,41 @@ int fs_chmod(const struct fs_caller *caller, struct inode *inode, mode_t mode)
     return set_metadata(caller, inode, &set, &attr);
 }
 
+/* No op changes only the ctime, so this sets the access time that the inode
+ * has. An append-only inode does not allow that. */
+static int touch_ctime(const struct fs_caller *caller,
+                       struct inode *inode,
+                       Gabion__Attr *ret_attr)
+{
+    struct fs_setattr set = { .valid = FS_SET_ATIME };
+    int64_t read_ns = inode_info(inode).read_ns;
+    int rc = fs_attr_pending(caller->client, inode_number(inode), ret_attr);
+
+    if (rc != 0 || file_flags_protect(ret_attr->file_flags)) {
+        return rc;
+    }
+    set.atime = timespec_of_ns(read_ns > ret_attr->ctime_ns
+                                   ? MAX(read_ns, ret_attr->atime_ns)
+                                   : ret_attr->atime_ns);
+    if (!caller->keeps_setid && !S_ISDIR(ret_attr->mode) &&
+        ((ret_attr->mode & S_ISUID) != 0 ||
+         (ret_attr->mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP))) {
+        uid_t uid = fs_identify(caller).uid;
+
+        rc = uid == 0 || uid == ret_attr->uid
+                 ? fs_drop_privileges(caller, inode, true)
+                 : -EPERM;
+    }
+    return rc != 0 ? rc : set_metadata(caller, inode, &set, ret_attr);
+}
+
 /* An append-only inode can still be touched. */
 static uint32_t forbidding_flags(unsigned valid)
 {
     unsigned others = FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_SIZE;
 
     if ((valid & (OP_BITS | NOW_BITS | FS_SET_SIZE)) == 0) {
-        return 0;
+        return valid == FS_SET_CTIME ? FILE_FLAG_IMMUTABLE : 0;
     }
     return (valid & (NOW_BITS | others)) == NOW_BITS ? FILE_FLAG_IMMUTABLE
                                                      : FILE_FLAGS_PROTECTING;
@@ -293,6 +326,10 @@ int fs_setattr(const struct fs_caller *caller,
     rc = meta_client_is_mirrored(client->meta, ino)
              ? -EROFS
              : fs_check_flags(client, ino, forbidding_flags(set->valid));
+    if (rc == 0 &&
+        (set->valid & (FS_SET_MODE | FS_SET_UID | FS_SET_GID)) != 0) {
+        rc = fs_confined_check(client, ino);
+    }
     if (rc == 0) {
         rc = fs_charge_chown(client, ino, set, &charge);
     }
@@ -302,7 +339,9 @@ int fs_setattr(const struct fs_caller *caller,
     if (rc == 0 && (set->valid & FS_SET_SIZE) != 0) {
         rc = truncate_file(caller, inode, set);
     }
-    if (rc == 0) {
+    if (rc == 0 && set->valid == FS_SET_CTIME) {
+        rc = touch_ctime(caller, inode, &attr);
+    } else if (rc == 0) {
         rc = (set->valid & (OP_BITS | NOW_BITS)) != 0
                  ? set_metadata(caller, inode, set, &attr)
                  : fs_attr_get(client, inode, &attr);

@@ -1,5 +1,7 @@
 /* Making all changes of a client durable, and reporting those that are not. */
+#include "client/api/fs_journal.h"
 #include "client/fs/fs_impl.h"
+#include "client/ledger/ledger_journal.h"
 
 static void describe_unsaved(size_t n_names,
                              uint64_t n_bytes,
@@ -32,6 +34,13 @@ int fs_sync(struct client *client)
     return rc != 0 ? rc : names_rc;
 }
 
+int fs_write_back(struct client *client)
+{
+    int rc = file_store_commit(client->files, UINT32_MAX);
+
+    return file_error_is_transient(rc) ? rc : leases_sync(client->leases, NULL);
+}
+
 uint64_t fs_n_losses(struct client *client)
 {
     return session_n_lost(client->session) + file_store_n_losses(client->files);
@@ -49,5 +58,6 @@ int fs_syncfs(struct client *client, struct errmsg *msg)
     if (rc != 0) {
         describe_unsaved(n_names, n_bytes, rc, msg);
     }
+    ledger_shrink_journal(client->config.ledger);
     return rc;
 }

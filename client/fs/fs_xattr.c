@@ -11,6 +11,7 @@
 
 #include "client/annotation/portable.h"
 #include "client/api/fs_whole.h"
+#include "client/fs/fs_confined.h"
 #include "client/fs/fs_impl.h"
 #include "client/quota/quotas.h"
 
@@ -183,7 +184,8 @@ static int set_xattr(const struct fs_caller *caller,
     if (is_annotation(name)) {
         return fs_set_annotation(caller, ino, wire_bytes(value, size), flags);
     }
-    if (caller->client->is_squashed && root_only_xattr(name, strlen(name))) {
+    if (fs_confined_applies(caller->client) &&
+        root_only_xattr(name, strlen(name))) {
         return -EPERM;
     }
     body.ino = ino;
@@ -206,6 +208,7 @@ static int begin_change(const struct fs_caller *caller,
                  : fs_check_flags(client, ino, FILE_FLAGS_PROTECTING);
 
     announcer_before_change(&client->announcer, ino);
+    rc = rc != 0 ? rc : fs_confined_check(client, ino);
     return rc != 0 ? rc : fs_change_begin(client, ino, NULL, ret_file);
 }
 

@@ -2,8 +2,10 @@
 client_sources += files(
   'fs_front_end.c',
   'fs_attr.c',
+  'fs_cut_off.c',
   'fs_handle.c',
   'fs_change.c',
+  'fs_confined.c',
   'fs_flags.c',
   'fs_xattr_fetch.c',
   'fs_program.c',
@@ -12,6 +14,7 @@ client_sources += files(
   'fs_dir.c',
   'fs_lookup.c',
   'fs_quota.c',
+  'fs_encryption.c',
   'fs_name.c',
   'fs_rename.c',
   'fs_setattr.c',

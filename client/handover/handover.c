@@ -13,7 +13,8 @@
  * fs_resume() take over the leases, thaw the session and start the workers.
  *
  * After a crash, recovery.c supplies the description. It also has deferred ops
- * and pending data, which load_changes() queues and fs_send_recovered() sends.
+ * and pending data, which fs_load_changes() queues and fs_write_back()
+ * sends.
  *
  * What can go wrong:
  *
@@ -26,6 +27,8 @@
  *   a crash of the new one.
  * - The session expires meanwhile. The successor learns that from a shard, and
  *   loses its locks and leases as any client would. */
+#include "client/handover/handover.h"
+
 #include <assert.h>
 
 #include "common/clock.h"
@@ -35,6 +38,7 @@
 #include "client/inode/inode_handover.h"
 #include "client/inode/inode_pages.h"
 #include "client/lease/lease_handover.h"
+#include "client/ledger/ledger_changes.h"
 #include "client/lock/lock_handover.h"
 #include "client/meta/session_handover.h"
 #include "client/name/lost_creates.h"
@@ -352,7 +356,7 @@ static int load_op(struct client *client, const Gabion__SavedOp *saved)
     return session_load_op(client->session, saved);
 }
 
-static int load_changes(struct client *client, const Gabion__SavedMount *saved)
+int fs_load_changes(struct client *client, const Gabion__SavedMount *saved)
 {
     int rc = 0;
 
@@ -434,11 +438,13 @@ int fs_load(struct client *client,
     }
     client_record_root(client); /* that of a snapshot has its old id again */
     rc = rc != 0 ? rc : load_handles(client, saved, ret_handles);
-    rc = rc != 0 ? rc : load_changes(client, saved);
+    rc = rc != 0 ? rc : fs_load_changes(client, saved);
     if (rc != 0) {
         errmsg_set(msg, "cannot take over the open files: %s", err_text(rc));
+        return rc;
     }
-    return rc;
+    ledger_end_loading(client->config.ledger);
+    return 0;
 }
 
 /* No shared lease covers the attributes that the kernel has of an inode that
@@ -497,18 +503,6 @@ int fs_resume(struct client *client, const Gabion__SavedMount *saved)
         quotas_note_inherited(client->quotas);
     }
     return rc != 0 ? rc : file_locks_resume(client->locks);
-}
-
-void fs_send_recovered(struct client *client)
-{
-    int rc = file_store_commit(client->files, UINT32_MAX);
-
-    rc = file_error_is_transient(rc) ? rc : leases_sync(client->leases, NULL);
-    if (rc != 0) {
-        log_warn(
-            "some changes from before the crash are still pending error=\"%s\"",
-            err_text(rc));
-    }
 }
 
 void fs_adopt(struct client *client, uint64_t ino)

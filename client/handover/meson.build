@@ -1,4 +1,6 @@
 client_sources += files(
   'handover.c',
+  'journals.c',
   'recovery.c',
+  'replay.c',
 )

@@ -280,15 +280,16 @@ static void keep(struct atime_writer *times, struct inode *inode)
     }
 }
 
-/* Update the access time if it is `interval_ms` old. */
+/* Update the access time to `read_ns` if it is `interval_ms` older. */
 static bool renew(struct atime_writer *times,
                   struct inode *inode,
+                  int64_t read_ns,
                   int64_t interval_ms,
                   bool is_due_now)
 {
     bool is_kept;
 
-    if (!touch_atime(inode, clock_real_ns(), interval_ms * 1000000, &is_kept)) {
+    if (!touch_atime(inode, read_ns, interval_ms * 1000000, &is_kept)) {
         return false;
     }
     if (!is_kept) {
@@ -300,17 +301,43 @@ static bool renew(struct atime_writer *times,
     return true;
 }
 
+static bool keeps_times_of(const struct atime_writer *times, uint32_t policy)
+{
+    return !__atomic_load_n(&times->config.tiers_only, __ATOMIC_RELAXED) ||
+           policy_has_tiers(policy);
+}
+
+static int64_t quarter_ms_of(uint32_t policy)
+{
+    return (int64_t)policy_cold_after_s(policy) * 1000 / 4;
+}
+
+static int64_t interval_ms_of(uint32_t policy, bool is_strict)
+{
+    int64_t quarter_ms = quarter_ms_of(policy);
+
+    return is_strict ? 0 : quarter_ms > 0 ? MIN(quarter_ms, DAY_MS) : DAY_MS;
+}
+
+static bool record_at(struct atime_writer *times,
+                      struct inode *inode,
+                      int64_t read_ns,
+                      uint32_t policy,
+                      bool is_strict)
+{
+    int64_t quarter_ms = quarter_ms_of(policy);
+
+    return keeps_times_of(times, policy) &&
+           renew(times, inode, read_ns, interval_ms_of(policy, is_strict),
+                 quarter_ms > 0 && quarter_ms < SAVE_MS);
+}
+
 static bool record(struct atime_writer *times,
                    struct inode *inode,
                    uint32_t policy,
                    bool is_strict)
 {
-    int64_t quarter_ms = (int64_t)policy_cold_after_s(policy) * 1000 / 4;
-    int64_t interval_ms = quarter_ms > 0 ? MIN(quarter_ms, DAY_MS) : DAY_MS;
-
-    return (!times->config.tiers_only || policy_has_tiers(policy)) &&
-           renew(times, inode, is_strict ? 0 : interval_ms,
-                 quarter_ms > 0 && quarter_ms < SAVE_MS);
+    return record_at(times, inode, clock_real_ns(), policy, is_strict);
 }
 
 static uint32_t policy_of_file(struct inode *inode)
@@ -319,7 +346,7 @@ static uint32_t policy_of_file(struct inode *inode)
     return S_ISREG(inode->attr.mode) ? inode->attr.policy : 0;
 }
 
-bool atime_writer_record(struct atime_writer *times, struct inode *inode)
+static bool has_atime(const struct atime_writer *times, struct inode *inode)
 {
     struct inode_info info;
 
@@ -328,8 +355,63 @@ bool atime_writer_record(struct atime_writer *times, struct inode *inode)
     }
     info = inode_info(inode);
     return (info.file_flags & FILE_FLAG_NOATIME) == 0 &&
-           !(times->config.no_directories && S_ISDIR(info.mode)) &&
+           !(times->config.no_directories && S_ISDIR(info.mode));
+}
+
+/* Returns the time of the open, or 0 if no read is expected. */
+static int64_t end_expectation(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    int64_t opened_ns = inode->opened_ns;
+
+    inode->opened_ns = 0;
+    return opened_ns > inode->read_ns ? opened_ns : 0;
+}
+
+bool atime_writer_record(struct atime_writer *times, struct inode *inode)
+{
+    (void)end_expectation(inode);
+    return has_atime(times, inode) &&
            record(times, inode, policy_of_file(inode), times->config.is_strict);
+}
+
+bool atime_writer_is_due(struct atime_writer *times, struct inode *inode)
+{
+    uint32_t policy = policy_of_file(inode);
+
+    if (!has_atime(times, inode) || !keeps_times_of(times, policy)) {
+        return false;
+    }
+    LOCK_GUARD(&inode->table->lock);
+    return times->config.is_strict ||
+           is_due_locked(inode, clock_real_ns(),
+                         interval_ms_of(policy, false) * 1000000);
+}
+
+bool atime_writer_expect_read(struct atime_writer *times, struct inode *inode)
+{
+    if (!atime_writer_is_due(times, inode)) {
+        return false;
+    }
+    LOCK_GUARD(&inode->table->lock);
+    inode->opened_ns = clock_real_ns();
+    return true;
+}
+
+void atime_writer_confirm_read(struct atime_writer *times, struct inode *inode)
+{
+    if (end_expectation(inode) != 0) {
+        (void)atime_writer_record(times, inode);
+    }
+}
+
+bool atime_writer_assume_read(struct atime_writer *times, struct inode *inode)
+{
+    int64_t opened_ns = end_expectation(inode);
+
+    return opened_ns != 0 && has_atime(times, inode) &&
+           record_at(times, inode, opened_ns, policy_of_file(inode),
+                     times->config.is_strict);
 }
 
 /* -------------------------------------------------------------------- tiers */
@@ -351,14 +433,14 @@ static void favour(struct atime_writer *times,
                    const Gabion__Attr *attr)
 {
     if (is_full(times, attr->policy)) {
-        (void)renew(times, inode, PRESSED_MS, true);
+        (void)renew(times, inode, clock_real_ns(), PRESSED_MS, true);
     } else if (attr->size > 0 && inode_use_claim_return(inode, times->era)) {
         (void)pthread_mutex_lock(&inode->table->lock);
         inode->use.return_policy = attr->policy;
         inode->use.return_mib =
             (uint32_t)MIN(howmany(attr->size, MIB), UINT32_MAX);
         (void)pthread_mutex_unlock(&inode->table->lock);
-        (void)renew(times, inode, 0, true);
+        (void)renew(times, inode, clock_real_ns(), 0, true);
     }
 }
 
@@ -451,6 +533,13 @@ int atime_writer_new(const struct atime_writer_config *config,
     }
     *ret_times = times;
     return 0;
+}
+
+void atime_writer_record_all(struct atime_writer *times)
+{
+    if (times != NULL) {
+        __atomic_store_n(&times->config.tiers_only, false, __ATOMIC_RELAXED);
+    }
 }
 
 void atime_writer_wake(struct atime_writer *times)

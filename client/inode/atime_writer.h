@@ -4,8 +4,12 @@
  * As with relatime and lazytime in mount(8), a read updates the access time if
  * the previous read was before the inode's last change or more than a day ago.
  * The new time is visible on this mount immediately, and is sent to the shards
- * in a batch a minute later. The mount does not see reads served from the page
- * cache, so opening a file that has cached pages counts as a read.
+ * in a batch a minute later.
+ *
+ * The mount does not see reads served from the page cache. So when a file that
+ * has cached pages is opened, it *expects* a read: the kernel may cache no
+ * attributes, and requests them before the first read(2). The open itself must
+ * not count, because a backup program restores the time that fstat(2) shows.
  *
  * The access time keeps a file with tiers hot. Reads of such a file therefore
  * count at least four times in its period, and even with `tiers_only`. While
@@ -47,6 +51,9 @@ struct atime_writer_config {
 MUST_CHECK int atime_writer_new(const struct atime_writer_config *config,
                                 struct atime_writer **ret_times);
 
+/* Clear `tiers_only`. `times` may be NULL. */
+void atime_writer_record_all(struct atime_writer *times);
+
 /* Make one attempt to send the unsaved access times, then stop and free. No
  * inode may be read afterwards. NULL is allowed. */
 void atime_writer_free(struct atime_writer *times);
@@ -54,6 +61,21 @@ void atime_writer_free(struct atime_writer *times);
 /* Record a read of the inode. Returns whether its access time changed. If
  * `times` is NULL, access times are not updated. */
 bool atime_writer_record(struct atime_writer *times, struct inode *inode);
+
+/* Whether a read would now change the access time. */
+bool atime_writer_is_due(struct atime_writer *times, struct inode *inode);
+
+/* Expect a read if it is due. Returns whether it is, and the caller must then
+ * invalidate the kernel's attributes. */
+bool atime_writer_expect_read(struct atime_writer *times, struct inode *inode);
+
+/* The kernel is about to read from its cache. Record that if it is expected. */
+void atime_writer_confirm_read(struct atime_writer *times, struct inode *inode);
+
+/* A reader closes the file. If a read is still expected, a mapping or splice(2)
+ * may have made it, so record one at the time of the open. Returns whether the
+ * access time has changed. */
+bool atime_writer_assume_read(struct atime_writer *times, struct inode *inode);
 
 /* A read of a regular file, or an open as a read of no bytes. */
 struct file_access {

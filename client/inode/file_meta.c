@@ -288,6 +288,17 @@ static void new_object_id(struct file_meta *base,
     object_id_set_realm(ret_id, object_pool_realm(pool));
 }
 
+static int encrypt_bytes(struct file_meta *base,
+                         uint64_t ino,
+                         const uint8_t *from,
+                         size_t length,
+                         uint8_t *to,
+                         struct inline_position *ret_place)
+{
+    return inline_encrypt(of(base)->keys, ino_realm(ino), from, length, to,
+                          ret_place);
+}
+
 const struct file_meta file_meta_rpc_calls = {
     .pool = pool_of,
     .get_layout = get_layout,
@@ -298,5 +309,6 @@ const struct file_meta file_meta_rpc_calls = {
     .allocate = allocate,
     .clone = clone_range,
     .discarded = discarded,
+    .encrypt = encrypt_bytes,
     .new_object_id = new_object_id,
 };

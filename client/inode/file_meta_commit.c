@@ -170,6 +170,7 @@ static Gabion__FileWrite *encode_write(struct space *space,
     to->is_open = from->is_open;
     to->mtime_ns = from->mtime_ns;
     to->ctime_ns = from->set.ctime_ns;
+    to->last_change = from->changes.last;
     to->is_late = from->basis.is_late;
     to->known_version = from->basis.data_version;
     to->known_attr_version = from->basis.attr_version;
@@ -308,6 +309,8 @@ static int begin_sending(struct file_meta_rpc *meta,
     }
     sending->op.session = what->session;
     sending->op.is_granted = what->is_promised;
+    sending->op.ended_ino = what->ended_ino;
+    sending->op.ended_change = what->ended_change;
     if (what->ret_ticket != NULL) {
         rc = commit_ticket_new(meta->session, shard, what->session,
                                &sending->ticket);
@@ -323,10 +326,10 @@ static void end_ticket(const struct sending *sending,
                        const struct file_commit *what,
                        int rc)
 {
-    /* -ESTALE, -EUCLEAN and -ERR_SLOT_MOVED are results of the op itself. Other
-     * errors may only be those of the last attempt to send it. */
+    /* These four errors are results of the op itself. Others may only be those
+     * of the last attempt to send it. */
     if (rc != 0 && rc != -ESTALE && rc != -EUCLEAN && rc != -ERR_SLOT_MOVED &&
-        sending->op.sequence != 0) {
+        rc != -ERR_DUPLICATE && sending->op.sequence != 0) {
         commit_ticket_set_in_doubt(sending->ticket, sending->op.sequence);
         *what->ret_ticket = sending->ticket;
     } else {
@@ -515,6 +518,7 @@ int file_meta_commit(struct file_meta *base,
         return submit_routed(meta, what, ret_attrs);
     }
     op.body_case = GABION__OP__BODY_COMMIT_WRITES;
+    op.change = what->writes[0].changes.first;
     rc = file_meta_encode_commit(meta, what, &op.commit_writes);
     rc = rc != 0 ? rc : defer_commit(meta, &op, what, ret_attrs);
     free(op.commit_writes);

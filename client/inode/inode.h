@@ -283,10 +283,6 @@ void inode_recall(struct inode_table *table, uint64_t ino);
 void inode_table_watch_recalls(struct inode_table *table,
                                struct worker *watcher);
 
-/* Whether the inode's shared lease was recalled in the last few seconds, and
- * its data version before that differed from the current `data_version`. */
-bool inode_is_contended(struct inode *inode, uint64_t data_version);
-
 /* Another client was making changes at `changed_ns`. It will probably return to
  * the directories that changed around then, so export none of their names. */
 void inode_table_expect_recalls(struct inode_table *table, int64_t changed_ns);

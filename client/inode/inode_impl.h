@@ -34,6 +34,7 @@ struct inode_stores {
     int64_t next_search_ns HINT;                     /* likewise */
     unsigned n_threads HINT;
     unsigned n_checks HINT;
+    unsigned n_searches HINT;
     bool is_mapped HINT; /* the result of the last check */
     bool may_be_direct HINT;
     /* From a write-back, and the kernel has older ones. */
@@ -63,6 +64,7 @@ struct inode_pages {
     uint64_t kernel_size RECOVERED; /* see inode_size.c; UINT64_MAX: unknown */
     uint64_t sure_size REBUILT;     /* likewise */
     uint64_t longest_size REBUILT;  /* likewise */
+    uint64_t least_end REBUILT;     /* see struct kernel_end */
     uint64_t lowest_end TRANSIENT;  /* of the short READs that take turns */
     uint64_t raised_size TRANSIENT; /* if is_raising: it will be sure */
     uint64_t scanned_version HINT;  /* the last whose size the scanner took */
@@ -121,6 +123,7 @@ struct inode_name {
     bool is_exclusive CACHED;        /* the kind of that lease */
     bool is_moving;                  /* see inode_name_set_moving() */
     bool is_indexed SAVED_AS(has_lost_name);
+    bool may_go HINT; /* see inode_name_let_go() */
     bool is_wal_index REBUILT;
     uint32_t database REBUILT; /* hash of NAME in NAME-shm and NAME-wal, or 0 */
 };
@@ -184,10 +187,9 @@ struct inode {
     int64_t named_until_ms REBUILT;    /* expiry of its names in the kernel */
     /* Expiry of its entries in the kernel's cache. */
     int64_t names_until_ms RECOVERED;
-    int64_t contended_until_ms HINT;   /* it has been recalled lately */
-    int64_t no_names_until_ms HINT;    /* until then, no entries are cached */
-    uint64_t uncontended_version HINT; /* data version before the contention */
-    inode_stamp recalled CACHED;       /* last recall of its shared lease */
+    int64_t contended_until_ms HINT; /* it has been recalled lately */
+    int64_t no_names_until_ms HINT;  /* until then, no entries are cached */
+    inode_stamp recalled CACHED;     /* last recall of its shared lease */
     inode_stamp swept CACHED; /* latest inode_term.recalled applied to it */
     inode_stamp xattrs_changed CACHED; /* when xattrs were dropped or edited */
     inode_stamp owned CACHED;          /* when it last became owned */
@@ -207,6 +209,7 @@ struct inode {
     bool has_all_xattrs CACHED; /* `xattrs` is complete: see inode_xattr.c */
     bool is_read_unsaved TRANSIENT; /* read_ns has not been taken yet */
     int64_t read_ns TRANSIENT;      /* see atime_writer.c */
+    int64_t opened_ns HINT; /* see atime_writer_expect_read(); 0: none */
     struct inode_use use HINT;
     /* Among unconfirmed orphans, from 1; 0: none. */
     uint64_t unconfirmed_number HINT;
@@ -237,7 +240,6 @@ struct inode_table {
     TAILQ_HEAD(, inode) idle CACHED; /* with an unused file, oldest first */
     size_t n_idle CACHED;
     struct hash_table names REBUILT;    /* borrowed inodes, by their name */
-    bool indexes_names REBUILT;         /* set before other threads use names */
     TAILQ_HEAD(, inode) recent REBUILT; /* by their last lookup, oldest first */
     size_t n_recent REBUILT;
     size_t recent_max REBUILT;

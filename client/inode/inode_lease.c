@@ -188,7 +188,7 @@ int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
         *attr = inode->attr;
         ms = lease_ms_locked(inode, SHARED_LEASE_TERM_MS);
     }
-    if (inode->pages.n_broken > 0 ||
+    if (inode->pages.n_broken > 0 || inode->opened_ns != 0 ||
         (inode->n_open > 0 && !inode_pages_are_valid_locked(inode))) {
         ms = 0; /* the next read must send a GETATTR: see ops_getattr() */
     }
@@ -357,9 +357,6 @@ void inode_recall(struct inode_table *table, uint64_t ino)
 
         inode->recalled = ++table->clock;
         inode_drop_xattrs_locked(inode);
-        if (is_first) {
-            inode->uncontended_version = inode->attr.data_version;
-        }
         inode->contended_until_ms = now_ms + CONTENDED_MS;
         inode->no_names_until_ms =
             now_ms + (is_first ? NO_NAMES_MS : CONTENDED_MS);
@@ -375,13 +372,6 @@ void inode_recall(struct inode_table *table, uint64_t ino)
     }
     (void)pthread_mutex_unlock(&table->lock);
     inode_invalidate_kernel_attr(table, ino);
-}
-
-bool inode_is_contended(struct inode *inode, uint64_t data_version)
-{
-    LOCK_GUARD(&inode->table->lock);
-    return clock_mono_ms() < inode->contended_until_ms &&
-           data_version != inode->uncontended_version;
 }
 
 static int64_t names_until_ms_of(struct inode_table *table, uint64_t directory)

@@ -15,12 +15,6 @@ uint64_t inode_name_hash(uint64_t parent, const char *name)
     return hash_buffer(parent, name, strlen(name)) | 1u;
 }
 
-void inode_name_start_index(struct inode_table *table)
-{
-    LOCK_GUARD(&table->lock);
-    table->indexes_names = true;
-}
-
 static struct inode *find_locked(struct inode_table *table,
                                  uint64_t parent,
                                  const char *name)
@@ -46,6 +40,31 @@ uint64_t inode_name_find(struct inode_table *table,
     return inode != NULL ? inode->ino : 0;
 }
 
+uint64_t inode_name_find_directory(struct inode_table *table,
+                                   uint64_t parent,
+                                   const char *name)
+{
+    LOCK_GUARD(&table->lock);
+    const struct inode *inode = find_locked(table, parent, name);
+
+    return inode != NULL && S_ISDIR(inode->attr.mode) && inode->lookups > 0 &&
+                   !inode->name.may_go
+               ? inode->ino
+               : 0;
+}
+
+void inode_name_let_go(struct inode_table *table,
+                       uint64_t parent,
+                       const char *name)
+{
+    LOCK_GUARD(&table->lock);
+    struct inode *inode = find_locked(table, parent, name);
+
+    if (inode != NULL) {
+        inode->name.may_go = true;
+    }
+}
+
 void inode_name_unindex_locked(struct inode *inode)
 {
     if (inode->name.is_indexed) {
@@ -56,7 +75,7 @@ void inode_name_unindex_locked(struct inode *inode)
 
 bool inode_name_is_lost_locked(const struct inode *inode)
 {
-    return inode->table->indexes_names && !inode->name.is_indexed;
+    return !inode->name.is_indexed;
 }
 
 static void drop_locked(struct inode_table *table,
@@ -75,10 +94,8 @@ void inode_name_drop(struct inode_table *table,
                      uint64_t parent,
                      const char *name)
 {
-    if (table->indexes_names) {
-        LOCK_GUARD(&table->lock);
-        drop_locked(table, parent, name);
-    }
+    LOCK_GUARD(&table->lock);
+    drop_locked(table, parent, name);
 }
 
 bool inode_name_drop_older(struct inode *inode, int64_t since_ms)
@@ -108,13 +125,14 @@ static void set_locked(struct inode *inode,
         inode->name.text = strndup(name, NAME_MAX);
     }
     inode->found_in = parent;
+    inode->name.may_go = false;
     inode->name.hash = inode_name_hash(parent, name);
     if (is_index || file.role == DATABASE_SQLITE_WAL) {
         inode->name.is_wal_index = is_index;
         inode->name.database =
             (uint32_t)hash_buffer(parent, name, file.stem_length) | 1u;
     }
-    if (inode->table->indexes_names && !is_lost && inode->name.text != NULL) {
+    if (!is_lost && inode->name.text != NULL) {
         drop_locked(inode->table, parent, name);
         hash_table_insert(&inode->table->names, &inode->name.link,
                           inode->name.hash >> 1);

@@ -9,13 +9,20 @@ uint64_t inode_name_hash(uint64_t parent, const char *name);
 /* Record the name that the kernel is about to get for the inode. */
 void inode_name_set(struct inode *inode, uint64_t parent, const char *name);
 
-/* Keep an index of those names from now on, for the next two functions. */
-void inode_name_start_index(struct inode_table *table);
-
 /* The inode that the kernel last got under the name, or 0. */
 uint64_t inode_name_find(struct inode_table *table,
                          uint64_t parent,
                          const char *name);
+
+/* That inode if it is a directory, and 0 after inode_name_let_go(). */
+uint64_t inode_name_find_directory(struct inode_table *table,
+                                   uint64_t parent,
+                                   const char *name);
+
+/* Record that nothing depends on the kernel's entry of the name. */
+void inode_name_let_go(struct inode_table *table,
+                       uint64_t parent,
+                       const char *name);
 
 /* Record that the kernel has no entry of the inode, unless it has been given
  * one since that time of clock_mono_ms(). Returns whether it has not. */

@@ -95,6 +95,7 @@ uint64_t inode_size_export(struct inode *inode, uint64_t size, uint32_t stamp)
     bool must_overtake = false;
 
     (void)pthread_mutex_lock(&inode->table->lock);
+    pages->least_end = MIN(pages->least_end, size);
     if (!pages->was_exported &&
         pages->n_raises == 0) { /* the kernel's inode begins with it */
         inode_size_raise_locked(pages, size);
@@ -231,6 +232,7 @@ int inode_size_end_read(struct inode *inode, const struct short_read *read)
     if (inode->table->pages_worker == NULL) {
         return 0;
     }
+    pages->least_end = MIN(pages->least_end, read->end);
     if (read->stamp != pages->n_raises) { /* the file may have grown since */
         return read->end < pages->longest_size ? refuse_locked(inode, read) : 0;
     }
@@ -366,12 +368,13 @@ void inode_size_extended(struct inode *inode, uint64_t end)
         inode_size_raise_locked(pages, end);
     }
     pages->sure_size = MAX(pages->sure_size, end);
+    pages->least_end = MAX(pages->least_end, end);
 }
 
 void inode_size_emptied(struct inode *inode)
 {
     LOCK_GUARD(&inode->table->lock);
-    inode->pages.append_end = 0;
+    inode->pages.append_end = inode->pages.least_end = 0;
     cut_locked(inode, 0);
     inode->pages.longest_size = 0;
 }
@@ -380,4 +383,32 @@ void inode_size_appended(struct inode *inode, uint64_t end)
 {
     LOCK_GUARD(&inode->table->lock);
     inode->pages.append_end = end;
+}
+
+/* ------------------------------------------------------ the end for appends */
+
+/* No write is on its way while the file has no other handle. */
+void inode_size_opened(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    if (inode->n_open == 1) {
+        inode->pages.least_end = inode->pages.sure_size;
+    }
+}
+
+void inode_size_missed_write(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.least_end = 0;
+}
+
+struct kernel_end inode_size_kernel_end(struct inode *inode)
+{
+    const struct inode_pages *pages = &inode->pages;
+
+    LOCK_GUARD(&inode->table->lock);
+    return (struct kernel_end){
+        .least = pages->least_end,
+        .most = MAX(pages->kernel_size, pages->longest_size),
+    };
 }

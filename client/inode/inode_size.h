@@ -76,3 +76,18 @@ void inode_size_emptied(struct inode *inode);
  * be where the file ends. inode_info.append_end is the latest such offset, or
  * the size to which the kernel has seen the file shrink since. */
 void inode_size_appended(struct inode *inode, uint64_t end);
+
+/* The offsets at which the kernel may have begun an append that is in progress.
+ * A refresh may have raised its size since, so `least` rises only with requests
+ * for which the kernel holds the inode lock. */
+struct kernel_end {
+    uint64_t least TRANSIENT, most TRANSIENT;
+};
+struct kernel_end inode_size_kernel_end(struct inode *inode);
+
+/* The kernel is about to get a new handle. */
+void inode_size_opened(struct inode *inode);
+
+/* The kernel takes a write for failed that inode_size_extended() has counted.
+ */
+void inode_size_missed_write(struct inode *inode);

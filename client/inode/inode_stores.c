@@ -18,7 +18,9 @@
 
 /* A copy of a sparse file seeks for each hole. It spends at most 1/SEARCH_SHARE
  * of its time on searching all processes for mappings, averaged over
- * SEARCH_BURST_NS. */
+ * SEARCH_BURST_NS. The first searches are free, because on an overloaded
+ * machine a single one can use that up. */
+#define FREE_SEARCHES   16u
 #define SEARCH_SHARE    10
 #define SEARCH_BURST_NS INT64_C(5000000000)
 
@@ -150,7 +152,10 @@ bool inode_stores_may_be_direct(struct inode *inode,
         return true;
     }
     users = find_users(&copy);
-    if (began_ns >= copy.next_search_ns) {
+    if (copy.n_searches < FREE_SEARCHES) {
+        process_set_add_mappers(&users, st_dev, st_ino);
+        copy.n_searches++;
+    } else if (began_ns >= copy.next_search_ns) {
         process_set_add_mappers(&users, st_dev, st_ino);
         copy.next_search_ns =
             MAX(copy.next_search_ns, began_ns - SEARCH_BURST_NS) +
@@ -164,6 +169,7 @@ bool inode_stores_may_be_direct(struct inode *inode,
     if (inode->pages.n_read_write > 0) {
         stores->may_be_direct |= copy.may_be_direct;
         stores->next_search_ns = copy.next_search_ns;
+        stores->n_searches = copy.n_searches;
     }
     return copy.may_be_direct;
 }

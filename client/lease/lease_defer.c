@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 
 #include "cluster/meta/ino.h"
+#include "cluster/meta/root_only.h"
+#include "cluster/meta/session_number.h"
 #include "common/feature.h"
 
 #include "client/lease/leases_internal.h"
@@ -167,6 +169,25 @@ static int enqueue(struct leases *leases,
     return 0;
 }
 
+/* Whether the shard removes set-ID bits that the cached mode would keep. A
+ * SetAttr is deferred without them already. */
+static bool loses_bits(const struct leases *leases,
+                       const Gabion__Op *op,
+                       uint64_t ino)
+{
+    uint32_t mode;
+
+    if (session_number_client(session_writer(leases->config.session)) == 0) {
+        return false;
+    }
+    mode = inode_info_of(leases->config.inodes, ino).mode;
+    return (mode & root_only_bits(mode)) != 0 &&
+           (op->body_case == GABION__OP__BODY_LINK ||
+            op->body_case == GABION__OP__BODY_RENAME ||
+            op->body_case == GABION__OP__BODY_SET_XATTR ||
+            op->body_case == GABION__OP__BODY_REMOVE_XATTR);
+}
+
 /* Every op states the versions that the mount has seen, in case it outlives its
  * lease (W3). */
 int lease_defer(struct leases *leases,
@@ -182,6 +203,9 @@ int lease_defer(struct leases *leases,
     const uint64_t *subjects = inos + first;
     Gabion__Op copy = *op;
 
+    if (loses_bits(leases, op, subjects[0])) {
+        return -ERR_NEEDS_SHARD;
+    }
     copy.seen = list;
     if (op->body_case != GABION__OP__BODY_CREATE &&
         op->body_case != GABION__OP__BODY_LINK) {

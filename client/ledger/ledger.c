@@ -14,6 +14,7 @@
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/ledger/journal_impl.h"
 #include "client/ledger/ledger_impl.h"
 
 /* The file grows in steps of this size. It is sparse. */
@@ -30,7 +31,7 @@
 /* The mapping takes this fraction of an address space that has a limit. */
 #define ADDRESS_PART 4u
 
-[[noreturn]] static void out_of_memory(void)
+[[noreturn]] void ledger_out_of_memory(void)
 {
     log_error("out of shared memory for the state that survives a crash");
     abort();
@@ -72,7 +73,7 @@ struct slot_entry *ledger_new_entry(struct ledger *ledger,
     struct slot_entry *entry = calloc(1, sizeof *entry);
 
     if (entry == NULL) {
-        out_of_memory();
+        ledger_out_of_memory();
     }
     entry->slot = (void *)((uint8_t *)ledger->header + position);
     entry->size_class = size_class;
@@ -93,7 +94,7 @@ static struct slot_entry *add_slot_locked(struct ledger *ledger,
         ledger->file_size = roundup(ledger->end, GROWTH);
         if (ledger->file_size > ledger->capacity ||
             ftruncate(ledger->fd, (off_t)ledger->file_size) != 0) {
-            out_of_memory();
+            ledger_out_of_memory();
         }
     }
     set_state(ledger, entry, SLOT_FREE);
@@ -202,6 +203,8 @@ static void reuse_if_free_locked(struct ledger *ledger,
                                  struct slot_entry *entry)
 {
     if (entry->state == SLOT_FREE && entry->n_lent == 0) {
+        spool_release(entry->file);
+        entry->file = NULL;
         SLIST_INSERT_HEAD(&ledger->free[entry->size_class], entry, next);
         ledger->spare_size += spare_size_of(entry->size_class);
     }
@@ -264,7 +267,8 @@ struct slot_entry *ledger_find_locked(const struct ledger *ledger,
     return NULL;
 }
 
-static void erase_locked(struct ledger *ledger, const struct slot_label *label)
+/* Returns whether there was such a record. */
+static bool erase_locked(struct ledger *ledger, const struct slot_label *label)
 {
     struct slot_entry *entry = ledger_find_locked(ledger, label);
 
@@ -272,12 +276,13 @@ static void erase_locked(struct ledger *ledger, const struct slot_label *label)
         hash_table_remove(&ledger->live[index_of(label)], &entry->link);
         ledger_free_locked(ledger, entry);
     }
+    return entry != NULL;
 }
 
 void ledger_index_locked(struct ledger *ledger, struct slot_entry *entry)
 {
     assert(entry->state == SLOT_LIVE);
-    erase_locked(ledger, &entry->label);
+    (void)erase_locked(ledger, &entry->label);
     hash_table_insert(&ledger->live[index_of(&entry->label)], &entry->link,
                       hash_of(&entry->label));
 }
@@ -292,6 +297,9 @@ static void make_live_locked(struct ledger *ledger,
     entry->slot->checksum =
         checksum_extend_crc32c(checksum, &entry->label, sizeof entry->label);
     set_state(ledger, entry, SLOT_LIVE);
+    if (entry->file != NULL) {
+        spool_hold(entry->file, entry->label.version);
+    }
 }
 
 static struct slot_entry *fill_slot(struct ledger *ledger,
@@ -304,6 +312,7 @@ static struct slot_entry *fill_slot(struct ledger *ledger,
 
     assert(entry->state == SLOT_FREE && size <= entry->buffer.capacity);
     entry->label = label_of(record->key, size);
+    entry->file = record->file;
     map_pages(entry, size);
     if (record->message != NULL) {
         (void)protobuf_c_message_pack(record->message, entry->buffer.bytes);
@@ -313,6 +322,8 @@ static struct slot_entry *fill_slot(struct ledger *ledger,
     return entry;
 }
 
+/* The journal comes first. A successor completes a call whose records are in
+ * the ledger, so the journal must have them too. */
 void ledger_put_all(struct ledger *ledger,
                     const struct ledger_record *records,
                     size_t n)
@@ -328,6 +339,10 @@ void ledger_put_all(struct ledger *ledger,
         entries[i] = fill_slot(ledger, &records[i]);
         checksums[i] =
             checksum_crc32c(entries[i]->buffer.bytes, entries[i]->label.size);
+        journal_put(ledger->journal, &records[i],
+                    (ProtobufCBinaryData){ entries[i]->label.size,
+                                           entries[i]->buffer.bytes },
+                    checksums[i]);
     }
     LOCK_GUARD(&ledger->lock);
     ledger->version++;
@@ -349,19 +364,26 @@ void ledger_put(struct ledger *ledger,
     ledger_put_all(ledger, &record, 1);
 }
 
+static bool erase_range(struct ledger *ledger,
+                        struct slot_label label,
+                        uint64_t n)
+{
+    bool has_erased = false;
+
+    LOCK_GUARD(&ledger->lock);
+    for (; n > 0 && ledger->live[index_of(&label)].n_entries > 0;
+         n--, label.minor++) {
+        has_erased |= erase_locked(ledger, &label);
+    }
+    return has_erased;
+}
+
 void ledger_erase_range(struct ledger *ledger,
                         struct ledger_key first,
                         uint64_t n)
 {
-    struct slot_label label = label_of(first, 0);
-
-    if (ledger == NULL || n == 0) {
-        return;
-    }
-    LOCK_GUARD(&ledger->lock);
-    for (; n > 0 && ledger->live[index_of(&label)].n_entries > 0;
-         n--, label.minor++) {
-        erase_locked(ledger, &label);
+    if (ledger != NULL && n > 0 && erase_range(ledger, label_of(first, 0), n)) {
+        journal_erase(ledger->journal, first, n);
     }
 }
 
@@ -382,23 +404,39 @@ static void take_back(struct buf *buf, void *context)
     reuse_if_free_locked(entry->lender, entry);
 }
 
-struct buf *ledger_lend(struct ledger *ledger, struct ledger_key key)
+static struct slot_entry *lend(struct ledger *ledger, struct ledger_key key)
 {
     const struct slot_label label = label_of(key, 0);
-    struct buf *buf = buf_new(0);
     LOCK_GUARD(&ledger->lock);
     struct slot_entry *entry = ledger_find_locked(ledger, &label);
 
     assert(entry != NULL);
-    if (buf != NULL) {
-        entry->n_lent++;
-        entry->lender = ledger;
-        buf_free_data(buf->data);
-        buf->data = entry->buffer.bytes;
-        buf->size = entry->label.size;
-        buf->on_free = take_back;
-        buf->context = entry;
+    entry->n_lent++;
+    entry->lender = ledger;
+    return entry;
+}
+
+struct buf *ledger_lend_piece(struct ledger *ledger,
+                              struct ledger_key key,
+                              uint64_t *ret_offset)
+{
+    struct buf *buf = buf_new(0);
+    struct arena arena = { 0 };
+    const Gabion__SavedPiece *piece;
+
+    assert(key.table == LEDGER_PIECES);
+    if (buf == NULL) {
+        return NULL;
     }
+    buf_free_data(buf->data);
+    buf->on_free = take_back;
+    buf->context = lend(ledger, key);
+    piece = ledger_read_piece(buf->context, &arena);
+    assert(piece != NULL);
+    buf->data = piece->data.data;
+    buf->size = piece->data.len;
+    *ret_offset = piece->offset;
+    arena_close(&arena);
     return buf;
 }
 
@@ -521,6 +559,7 @@ void ledger_close(struct ledger *ledger)
     if (ledger == NULL) {
         return;
     }
+    journal_free(ledger->journal);
     for (size_t i = 0; i < LEDGER_N_INDEXES; i++) {
         HASH_TABLE_FOR_EACH (link, &ledger->live[i]) {
             free(HASH_ENTRY(link, struct slot_entry, link));
@@ -532,6 +571,7 @@ void ledger_close(struct ledger *ledger)
         free_entries(&ledger->trimmed[i]);
     }
     free_entries(&ledger->inherited);
+    free(ledger->changes.pins);
     (void)pthread_mutex_destroy(&ledger->lock);
     (void)munmap(ledger->header, ledger->capacity);
     free(ledger);

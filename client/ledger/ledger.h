@@ -42,6 +42,7 @@ enum ledger_table {
     LEDGER_IDENTITY = 27,
     LEDGER_ROOT = 28,
     LEDGER_REMOVALS = 29, /* slot */
+    LEDGER_JOURNAL = 30,
 };
 
 struct ledger_key {
@@ -53,11 +54,17 @@ struct ledger_key {
 #define LEDGER_KEY(table, major, minor) \
     ((struct ledger_key){ table, major, minor })
 
+struct spool_file;
+
 struct ledger_record {
     struct ledger_key key;
     const ProtobufCMessage *message; /* borrowed; NULL: the value is `bytes` */
     const void *bytes;               /* borrowed */
     size_t size;
+    /* Only of a piece, for the journal (ledger_journal.h). Borrowed. */
+    struct spool_file *file; /* it has the bytes; or NULL */
+    bool is_secret;          /* it gets `encrypted`, or nothing for NULL */
+    const ProtobufCMessage *encrypted;
 };
 
 struct ledger;
@@ -67,7 +74,7 @@ size_t ledger_capacity(void);
 
 /* Begin a ledger in shared memory that is empty or has only zeros; open and
  * verify that of a dead process. The caller keeps `fd` open. Errors: -ENOMEM;
- * those of mmap(2) */
+ * those of mmap(2); -EMFILE, -ENFILE, -EAGAIN for its journal */
 MUST_CHECK int ledger_create(int fd, struct ledger **ret_ledger);
 MUST_CHECK int ledger_open(int fd, struct ledger **ret_ledger);
 void ledger_close(struct ledger *ledger); /* NULL is allowed */
@@ -81,9 +88,12 @@ const char *ledger_damage(const struct ledger *ledger);
  * are replaced or erased. */
 Gabion__SavedMount *ledger_read(struct ledger *ledger, struct arena *arena);
 
-/* Lend the bytes of an existing record. They stay as they are until the buffer
- * is freed, which must precede ledger_close(). NULL when out of memory. */
-struct buf *ledger_lend(struct ledger *ledger, struct ledger_key key);
+/* Lend the data of an existing piece, which is empty for a cut, and get its
+ * offset in the file. The bytes stay as they are until the buffer is freed,
+ * which must precede ledger_close(). NULL when out of memory. */
+struct buf *ledger_lend_piece(struct ledger *ledger,
+                              struct ledger_key key,
+                              uint64_t *ret_offset);
 
 /* Store a message, replacing the record with this key. */
 void ledger_put(struct ledger *ledger,

@@ -1,4 +1,4 @@
-/* The format of the ledger. Private to ledger.c and ledger_read.c.
+/* The format of the ledger. Private to this folder.
  *
  *     header │ slot │ slot │ ... │ unused
  *                                ▲ header.end
@@ -78,12 +78,30 @@ struct slot_entry {
     SLIST_ENTRY(slot_entry) next;
     state_id state REBUILT; /* enum slot_state; 0: it has none yet */
     unsigned size_class REBUILT;
-    unsigned n_lent REBUILT;       /* while it is lent, it is in no list */
-    struct ledger *lender REBUILT; /* borrowed */
+    unsigned n_lent REBUILT;         /* while it is lent, it is in no list */
+    struct ledger *lender REBUILT;   /* borrowed */
+    struct spool_file *file REBUILT; /* counted: has a piece's data; or NULL */
     size_t n_mapped REBUILT; /* bytes whose pages this process has written to */
 };
 
 SLIST_HEAD(slot_list, slot_entry);
+
+struct change_pin {
+    uint64_t number REBUILT;
+    size_t count REBUILT; /* 0: the entry is unused */
+};
+
+/* See ledger_changes.h. */
+struct ledger_changes {
+    /* Owned, ascending. Those before `first` are unused, and that one is not.
+     */
+    struct change_pin *pins REBUILT;
+    size_t first REBUILT;
+    size_t end REBUILT;
+    size_t capacity REBUILT;
+    bool is_loading REBUILT; /* some pins may be missing */
+    _Atomic uint64_t journal_id REBUILT;
+};
 
 struct ledger {
     int fd REBUILT;                       /* borrowed */
@@ -91,16 +109,19 @@ struct ledger {
     const char *damage REBUILT;           /* static; or NULL */
     size_t capacity REBUILT;              /* of the mapping */
     _Atomic size_t spare_size_max REBUILT;
-    pthread_mutex_t lock; /* guards all below */
+    struct journal *journal REBUILT; /* owned; or NULL */
+    pthread_mutex_t lock;            /* guards all below */
     size_t file_size REBUILT;
     size_t end REBUILT;
-    uint64_t version REBUILT;
+    _Atomic uint64_t version
+        REBUILT; /* the journal reads it without the lock */
     struct hash_table live[LEDGER_N_INDEXES] REBUILT; /* owned, by key */
     struct slot_list free[LEDGER_N_CLASSES] REBUILT;  /* owned */
     /* Owned: free, without pages. */
     struct slot_list trimmed[LEDGER_N_CLASSES] REBUILT;
     size_t spare_size REBUILT; /* of the slots in `free` that can be trimmed */
     struct slot_list inherited REBUILT; /* owned: buffers */
+    struct ledger_changes changes REBUILT;
 };
 
 static inline size_t ledger_class_size(unsigned size_class)
@@ -119,6 +140,8 @@ static inline uint64_t ledger_encode(const struct ledger *ledger,
            mix64(value ^ mix64(position)) >> (64 - LEDGER_CHECK_BITS);
 }
 
+[[noreturn]] void ledger_out_of_memory(void);
+
 /* Map the file. Errors: as ledger_create() */
 MUST_CHECK int ledger_map(int fd, struct ledger **ret_ledger);
 
@@ -132,6 +155,14 @@ struct slot_entry *ledger_find_locked(const struct ledger *ledger,
 
 /* Enter a live entry in the index, and free the one that it replaces. */
 void ledger_index_locked(struct ledger *ledger, struct slot_entry *entry);
+
+/* As ledger_settled(). */
+uint64_t ledger_settled_locked(const struct ledger *ledger);
+
+/* Unpack the piece of a live entry. Its data stays in the record or the
+ * journal. NULL if it is invalid. */
+Gabion__SavedPiece *ledger_read_piece(const struct slot_entry *entry,
+                                      struct arena *arena);
 
 /* Free an entry that is not in the index. */
 void ledger_free_locked(struct ledger *ledger, struct slot_entry *entry);

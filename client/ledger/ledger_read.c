@@ -8,6 +8,7 @@
 #include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/ledger/journal_impl.h"
 #include "client/ledger/ledger_impl.h"
 
 /* ---------------------------------------------------------------- verifying */
@@ -107,12 +108,21 @@ static void verify(struct ledger *ledger)
 
 int ledger_open(int fd, struct ledger **ret_ledger)
 {
-    int rc = ledger_map(fd, ret_ledger);
+    struct ledger *ledger;
+    int rc = ledger_map(fd, &ledger);
 
-    if (rc == 0) {
-        verify(*ret_ledger);
+    if (rc != 0) {
+        return rc;
     }
-    return rc;
+    verify(ledger);
+    ledger->changes.is_loading = true;
+    rc = ledger->damage == NULL ? journal_resume(ledger) : 0;
+    if (rc != 0) {
+        ledger_close(ledger);
+        return rc;
+    }
+    *ret_ledger = ledger;
+    return 0;
 }
 
 const char *ledger_damage(const struct ledger *ledger)
@@ -146,22 +156,27 @@ DEFINE_ORDER(by_label,
              (*entry)->label.major,
              (*entry)->label.minor);
 
-/* Unpack a piece, but leave its data in the record, whose last field that is.
- */
-static Gabion__SavedPiece *read_piece(uint8_t *bytes,
-                                      size_t size,
+/* Data in the record is its last field. */
+Gabion__SavedPiece *ledger_read_piece(const struct slot_entry *entry,
                                       struct arena *arena)
 {
+    uint8_t *bytes = entry->buffer.bytes;
+    size_t size = entry->label.size;
     struct arena scratch = { 0 };
     const Gabion__SavedPiece *copy =
         arena_unpack(&scratch, &gabion__saved_piece__descriptor, bytes, size);
     Gabion__SavedPiece *piece = NULL;
 
-    if (copy != NULL && copy->base.n_unknown_fields == 0 &&
+    if (copy != NULL && copy->base.n_unknown_fields == 0 && copy->stream == 0 &&
         (copy->data.len == 0 || copy->preallocated_end == 0)) {
         piece = SAVED_NEW(arena, saved_piece);
         *piece = *copy;
         piece->data.data = bytes + size - copy->data.len;
+        piece->place = NULL;
+        if (copy->place != NULL && entry->file != NULL) {
+            piece->data.data = entry->file->bytes + copy->place->offset;
+            piece->data.len = copy->place->length;
+        }
     }
     arena_close(&scratch);
     return piece;
@@ -189,7 +204,7 @@ static bool read_value(const struct slot_entry *entry,
     case PROTOBUF_C_TYPE_MESSAGE:
         ((void **)values)[index] =
             field->id == LEDGER_PIECES
-                ? read_piece(bytes, size, arena)
+                ? ledger_read_piece(entry, arena)
                 : arena_unpack(arena, field->descriptor, bytes, size);
         return ((void **)values)[index] != NULL;
     default:

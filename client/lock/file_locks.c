@@ -328,6 +328,12 @@ int file_locks_find(struct file_locks *locks,
 
 /* -------------------------------------------------------------------- life */
 
+void file_locks_requeue(struct file_locks *locks)
+{
+    LOCK_GUARD(&locks->lock);
+    lock_waits_unqueue_locked(locks, 0);
+}
+
 void file_locks_session_lost(struct file_locks *locks)
 {
     LOCK_GUARD(&locks->lock);

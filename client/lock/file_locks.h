@@ -166,6 +166,9 @@ MUST_CHECK int file_locks_recalled(struct file_locks *locks, uint64_t ino);
 /* Whether any process may hold a lock. */
 bool file_locks_any_held(struct file_locks *locks);
 
+/* The shards have dropped the waiting requests, which must queue again. */
+void file_locks_requeue(struct file_locks *locks);
+
 /* Mark all locks as lost because the session is lost. */
 void file_locks_session_lost(struct file_locks *locks);
 

@@ -46,7 +46,8 @@ struct leased_file {
     state_id state REBUILT;                /* enum lock_lease_state */
     int64_t used_ms HINT;                  /* clock_mono_ms() */
     bool is_covered REBUILT;               /* until leases_end_lock_cover() */
-    bool is_lost TRANSIENT; /* the session has ended since the grant */
+    bool is_lost TRANSIENT;        /* the session has ended since the grant */
+    bool is_registering TRANSIENT; /* its locks, without a recall */
 };
 
 /* A file's recent grants by the shard, and recalls. */

@@ -11,7 +11,8 @@
  * file_locks_recalled() waits briefly for a moment without locks (DRAINING). It
  * then registers the remaining locks at the shard, and the requests that wait
  * for them (CHANGING), and removes the entry. held_locks.c has the locks from
- * then on. A lease without locks also ends at the last close, or after a while.
+ * then on. The same happens to a file with very many locks.
+ * A lease without locks also ends at the last close, or after a while.
  *
  * The locks of an owned file are covered (client/lease/lease_locks.h), and need
  * no lease. Its entry is LEASED from the start, and ends with its last lock,
@@ -41,6 +42,12 @@
 
 /* Maximum number of leased files. */
 #define LEASED_FILES_MAX 1024u
+
+/* A file with this many ranges leaves its locks to the shard, which enforces
+ * the limit. The shard must always accept those that the mount has granted. It
+ * keeps 4,096 rows for a file, including the lease and the requests that wait.
+ */
+#define LEASED_RANGES_MAX 1024u
 
 /* A lease is given up after one to two times this long without a lock. */
 #define UNUSED_MS 3750
@@ -171,6 +178,26 @@ static bool is_blocked_locked(const struct file_locks *locks,
     return lock_ranges_find(file->ranges, lock) != NULL;
 }
 
+static bool is_full(const struct leased_file *file)
+{
+    size_t n = 0;
+
+    for (const struct lock_range *range = file->ranges; range != NULL;
+         range = range->next) {
+        n++;
+    }
+    return n >= LEASED_RANGES_MAX;
+}
+
+static int give_up_locked(struct file_locks *locks, struct leased_file *file);
+
+/* Whether the request can add a range. An unlock may cut one in two. */
+static bool may_add(const Gabion__LockFile *lock)
+{
+    return lock->type != FILE_LOCK_NONE ||
+           (!lock->whole && lock->first > 0 && lock->last < INT64_MAX);
+}
+
 int leased_locks_set_locked(struct file_locks *locks,
                             const Gabion__LockFile *lock,
                             struct file_lock_holder *holder,
@@ -182,6 +209,10 @@ int leased_locks_set_locked(struct file_locks *locks,
     file = file != NULL ? file : cover_locked(locks, lock->ino);
     if (file == NULL) {
         return -ERR_NEEDS_SHARD;
+    }
+    if (file->state == LOCKS_LEASED && may_add(lock) && is_full(file)) {
+        rc = give_up_locked(locks, file);
+        return rc != 0 ? rc : -ERR_NEEDS_SHARD;
     }
     if (lock->type != FILE_LOCK_NONE) {
         if (is_blocked_locked(locks, file, lock)) {
@@ -468,6 +499,35 @@ static bool is_hopeless(const struct leased_file *file, int rc)
            (rc == -ENOENT || rc == -EBUSY);
 }
 
+/* Leave the file's locks to the shard without a recall. One that comes
+ * meanwhile waits until they are registered. Errors: those of held_submit() */
+static int give_up_locked(struct file_locks *locks, struct leased_file *file)
+{
+    uint64_t ino = file->ino;
+    int rc;
+
+    state_move(&machine, &file->state, LOCKS_CHANGING);
+    file->is_registering = true;
+    rc = register_locked(locks, file);
+    if (rc == 0) {
+        register_waits_locked(locks, file);
+    }
+    file->is_registering = false;
+    (void)pthread_cond_broadcast(&locks->changed);
+    if (rc == 0 && !file->is_lost && !end_cover_locked(locks, file)) {
+        (void)pthread_mutex_unlock(&locks->lock);
+        leases_release_locks(locks->config.leases, ino, true);
+        (void)pthread_mutex_lock(&locks->lock);
+    }
+    if (rc == 0 || file->is_lost) {
+        remove_locked(locks, file);
+    } else {
+        state_move(&machine, &file->state, LOCKS_LEASED);
+    }
+    lock_waits_wake_locked(locks, ino);
+    return rc;
+}
+
 int file_locks_recalled(struct file_locks *locks, uint64_t ino)
 {
     int rc = 0;
@@ -476,7 +536,8 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
 
     /* The returns of several leases may need the same covered locks. */
     while ((file = leased_locks_peek_locked(locks, ino)) != NULL &&
-           file->is_covered && file->state != LOCKS_LEASED) {
+           (file->is_covered || file->is_registering) &&
+           file->state != LOCKS_LEASED) {
         lock_waits_pause_locked(locks);
     }
     if (file != NULL && file->state == LOCKS_LEASED) {

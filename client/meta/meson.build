@@ -1,6 +1,7 @@
 client_sources += files(
   'borrow.c',
   'call_step.c',
+  'device_record.c',
   'inspect_queue.c',
   'lost_reply.c',
   'meta_call.c',
@@ -16,6 +17,7 @@ client_sources += files(
   'session_evict.c',
   'session_handover.c',
   'session_heartbeat.c',
+  'session_journal.c',
   'session_marker.c',
   'session_numbers.c',
   'session_order.c',

@@ -7,7 +7,8 @@
  *
  * A background worker sends heartbeats to the attached shards, one RPC per
  * node, learns which inodes have lost their last name, reports which of them
- * are open here, and prefetches inode numbers. When any shard has expired the
+ * are open here, and prefetches inode numbers. A session that has become
+ * dormant during a pause is woken. When any shard has ended the
  * session, a new one is opened for all shards. The mount continues, and keeps
  * its unlinked files if it returns within the shards' grace period
  * (storaged/meta/session/sessions.h). Thread-safe. */
@@ -37,6 +38,9 @@ struct session_config {
      * session_stand_by(). */
     uint64_t inherited_number;
     bool wants_grants; /* the client defers changes: session_promise.h */
+    /* The session may become dormant when it times out. It is otherwise lost.
+     */
+    bool may_be_dormant;
     /* Complete Op.feed_flags. Must not call the session. May be NULL. */
     void (*qualify)(void *context, Gabion__Op *op);
     /* Whether an inode that has lost its last name is in use here. If not, it
@@ -77,6 +81,9 @@ struct session_config {
     /* Called when the session and its leases are lost, before the new session
      * `number` replaces it. May be NULL. */
     void (*lost)(void *context, uint64_t number);
+    /* Called when a shard has woken the session. It has dropped the session's
+     * waiting lock requests, and may have freed orphans. May be NULL. */
+    void (*woken)(void *context);
     /* Called when the session has attached to the shard, which happened after
      * `since_ms` (clock_boot_ms()). Must not call the session. NULL: the
      * session takes no shared leases. */

@@ -43,6 +43,7 @@ static int submit_open(struct session *session,
     body.host = session->host;
     body.feature_level = FEATURE_LEVEL_MAX;
     body.takes_shares = session->config.attached != NULL;
+    body.may_be_dormant = session->config.may_be_dormant;
     if (number == 0 &&
         getrandom(&body.nonce, sizeof body.nonce, 0) != sizeof body.nonce) {
         body.nonce = 0;
@@ -278,10 +279,10 @@ int session_renew(struct session *session, uint64_t lost)
 }
 
 /* A heartbeat gives up after a second, but the caller may wait longer. */
-int session_replace_if_lost(struct session *session,
-                            uint32_t index,
-                            uint64_t number,
-                            int64_t deadline_ms)
+int session_confirm(struct session *session,
+                    uint32_t index,
+                    uint64_t number,
+                    int64_t deadline_ms)
 {
     const struct meta_client *meta = session->config.meta;
     int64_t end_ms =
@@ -291,6 +292,16 @@ int session_replace_if_lost(struct session *session,
     do {
         session_send_heartbeats(session, number, &index, 1, &rc);
     } while (meta_client_should_repeat(meta, &rc, end_ms));
+    return rc;
+}
+
+int session_replace_if_lost(struct session *session,
+                            uint32_t index,
+                            uint64_t number,
+                            int64_t deadline_ms)
+{
+    int rc = session_confirm(session, index, number, deadline_ms);
+
     if (rc != -ESTALE) {
         return rc == 0 ? -EEXIST : rc;
     }

@@ -25,6 +25,8 @@
  *   fails instead, and its flush restarts.
  * - The op's slot has moved, or another client has taken the name of a late op.
  *   take_reply() has it sent to the new shard, or under a conflict name.
+ * - A replay of the mount's journal has applied the op already. It counts as
+ *   applied (H8).
  * - A rename arrives before the data that it awaits, whose commit has failed or
  *   was withdrawn. The shard refuses it, and it stays first in the queue until
  *   the file's next flush puts a commit before it. */
@@ -36,6 +38,7 @@
 #include "common/clock.h"
 
 #include "client/meta/session_impl.h"
+#include "client/meta/session_journal.h"
 
 /* Bytes of ops after which no more are added to a message. */
 #define MESSAGE_BYTES ((size_t)2 << 20)
@@ -281,7 +284,13 @@ static int take_reply(struct session *session,
             session_resubmit(session, first, &repeated);
             result = &repeated;
         }
-        if (was_early(session, first, result, &rc) ||
+        if (result->error == ERR_DUPLICATE && first->result == NULL) {
+            session_note_duplicates(session, shard, result->marks);
+            complete_first(session, shard, 0);
+            continue;
+        }
+        rc = session_check_replayed(session, -result->error);
+        if (rc != 0 || was_early(session, first, result, &rc) ||
             session_rename_conflict(session, first, result)) {
             n = i;
             break;
@@ -466,8 +475,9 @@ static int send_first(struct session *session,
             rc =
                 send_front(session, index, next_limit(n), deadline_ms, &n_done);
         }
+        session_stop_replay(session, is_refusal(rc) ? rc : 0);
         /* If ops have results, only a new session was refused. */
-        if (is_refusal(rc) && n_done == 0) {
+        if (is_refusal(rc) && n_done == 0 && !session_is_replay(session)) {
             protect_commit(session, shard, n);
             rc = send_one(session, index, deadline_ms, &n_done);
         }

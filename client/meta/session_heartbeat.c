@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mix64.h"
+#include "common/thread/backoff.h"
 #include "proto/stubs.pb-c.h"
 
 #include "client/meta/session_impl.h"
@@ -28,6 +29,10 @@
 #define BEAT_MS  1000
 #define WORK_MS  1000
 #define RETRY_MS 250
+
+/* The pauses while a shard logs that the session has woken. */
+#define WAKE_PAUSE_MS_MIN 2
+#define WAKE_PAUSE_MS_MAX 100
 
 /* ----------------------------------------------------------------- orphans */
 
@@ -67,11 +72,16 @@ static void process_orphans(const struct session *session,
 
 /* -------------------------------------------------------------- heartbeats */
 
+static bool is_reply(int rc)
+{
+    return rc == 0 || rc == -ESTALE || rc == -ERR_DORMANT;
+}
+
 static void log_reachability(struct session_shard *shard,
                              uint32_t index,
                              int rc)
 {
-    bool is_unresponsive = rc != 0 && rc != -ESTALE;
+    bool is_unresponsive = !is_reply(rc);
 
     if (is_unresponsive && !shard->is_unresponsive) {
         log_warn("metadata shard unreachable shard=%u error=%s", index,
@@ -179,7 +189,7 @@ static void set_next_beat(struct session *session,
     int64_t pause_ms = RETRY_MS;
 
     LOCK_GUARD(&session->lock);
-    session_order_note_beat_locked(shard, beat->rc == 0 || beat->rc == -ESTALE);
+    session_order_note_beat_locked(shard, is_reply(beat->rc));
     note_outage_locked(shard, beat->rc);
     if (beat->rc == 0 && !session->is_evicted) {
         if (beat->reply->expiry_ms > 0) {
@@ -254,21 +264,39 @@ static void end_beat(const struct session *session,
     gabion__heartbeat_reply__free_unpacked(reply, NULL);
 }
 
-void session_send_heartbeats(struct session *session,
-                             uint64_t number,
-                             const uint32_t *shards,
-                             size_t n,
-                             int *rcs)
+/* A session that is being replaced must not wake. */
+static Gabion__IfDormant choose_if_dormant(struct session *session,
+                                           uint64_t number,
+                                           bool wakes)
+{
+    if (!session->config.may_be_dormant ||
+        !session_is_current(session, number)) {
+        return GABION__IF_DORMANT__IF_DORMANT_END;
+    }
+    return wakes ? GABION__IF_DORMANT__IF_DORMANT_WAKE
+                 : GABION__IF_DORMANT__IF_DORMANT_STAY;
+}
+
+/* As session_send_heartbeats(), but a result can be -ERR_DORMANT. */
+static void send_round(struct session *session,
+                       uint64_t number,
+                       bool wakes,
+                       const uint32_t *shards,
+                       size_t n,
+                       int *rcs)
 {
     struct meta_heartbeat beats[SHARDS_MAX];
     struct known known = { .is_listed = false };
     bool is_at_rest = session->config.is_at_rest != NULL &&
                       session->config.is_at_rest(session->config.context);
     int64_t sent_ms = clock_boot_ms();
+    Gabion__IfDormant if_dormant;
 
     (void)pthread_mutex_lock(&session->beat_lock);
+    if_dormant = choose_if_dormant(session, number, wakes);
     for (size_t i = 0; i < n; i++) {
         fill_beat(session, number, shards[i], &known, &beats[i]);
+        beats[i].request.if_dormant = if_dormant;
         beats[i].request.wants_grant =
             session->config.wants_grants && !is_at_rest;
     }
@@ -295,6 +323,93 @@ void session_send_heartbeats(struct session *session,
     session_notify_alive(session);
     LOCK_GUARD(&session->lock);
     session_record_locked(session);
+}
+
+static size_t list_attached(struct session *session,
+                            uint64_t number,
+                            uint32_t ret_shards[SHARDS_MAX])
+{
+    size_t n = 0;
+
+    LOCK_GUARD(&session->lock);
+    for (uint32_t i = 0; i < session->n_shards; i++) {
+        if (session->shards[i].number == number) {
+            ret_shards[n++] = i;
+        }
+    }
+    return n;
+}
+
+/* Wake the session at all shards where it is dormant, for at most BEAT_MS.
+ *
+ * The first round only asks. If one shard has ended the session, no other may
+ * accept its ops again, because they may rely on a lock that has been lost.
+ * Errors: -ESTALE a shard has ended the session */
+static int wake(struct session *session, uint64_t number)
+{
+    uint32_t shards[SHARDS_MAX];
+    int rcs[SHARDS_MAX];
+    size_t n = list_attached(session, number, shards);
+    struct backoff backoff = { .deadline_ms = clock_mono_ms() + BEAT_MS,
+                               .pause_ms = WAKE_PAUSE_MS_MIN,
+                               .pause_ms_max = WAKE_PAUSE_MS_MAX };
+
+    for (unsigned round = 0; n > 0; round++) {
+        size_t n_dormant = 0;
+
+        if (round > 1 && backoff_wait(&backoff) != 0) {
+            break;
+        }
+        send_round(session, number, round > 0, shards, n, rcs);
+        for (size_t i = 0; i < n; i++) {
+            if (rcs[i] == -ESTALE) {
+                return -ESTALE;
+            }
+            if (rcs[i] == -ERR_DORMANT) {
+                shards[n_dormant++] = shards[i];
+            }
+        }
+        n = n_dormant;
+        if (round == 0 && n > 0) {
+            log_info("waking the dormant session session=%016llx",
+                     (unsigned long long)number);
+        }
+    }
+    return 0;
+}
+
+static bool has_result(const int *rcs, size_t n, int rc)
+{
+    while (n > 0 && rcs[n - 1] != rc) {
+        n--;
+    }
+    return n > 0;
+}
+
+void session_send_heartbeats(struct session *session,
+                             uint64_t number,
+                             const uint32_t *shards,
+                             size_t n,
+                             int *rcs)
+{
+    int rc;
+
+    send_round(session, number, false, shards, n, rcs);
+    if (!has_result(rcs, n, -ERR_DORMANT)) {
+        return;
+    }
+    rc = wake(session, number);
+    if (session->config.woken != NULL) {
+        session->config.woken(session->config.context);
+    }
+    if (rc == 0) {
+        send_round(session, number, false, shards, n, rcs);
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (rcs[i] == -ERR_DORMANT) {
+            rcs[i] = rc != 0 ? rc : -ETIMEDOUT;
+        }
+    }
 }
 
 bool session_has_quotas(struct session *session)

@@ -14,6 +14,7 @@
 #include "client/meta/lost_reply.h"
 #include "client/meta/sequence_window.h"
 #include "client/meta/session.h"
+#include "client/meta/session_promise.h"
 #include "client/meta/session_replay.h"
 
 /* A range of the sequence part of inode numbers, valid for any slot of the
@@ -57,6 +58,13 @@ struct session_turn {
     int64_t reserved_until_ms HINT; /* until then, only `next` gets a promise */
     uint32_t next HINT;
     unsigned n_impatient TRANSIENT; /* calls that will not wait for a pause */
+};
+
+/* The replay of a journal: see session_journal.h. */
+struct session_replaying {
+    _Atomic uint64_t number TRANSIENT; /* Op.replays */
+    uint64_t slots_version TRANSIENT;  /* under which the marks were fetched */
+    _Atomic int error TRANSIENT;       /* that has stopped it, or 0 */
 };
 
 /* The session's state for one shard. */
@@ -204,6 +212,8 @@ struct session {
     struct ledger *ledger REBUILT; /* borrowed, or NULL: see session_record.c */
     unsigned n_reserved REBUILT;   /* numbers that its record still covers */
     uint64_t last_op_id REBUILT;
+    uint64_t cancelled REBUILT; /* Op.cancelled */
+    struct session_replaying replaying TRANSIENT;
     struct inherited_step *steps SAVED_AS(outcome); /* owned: see call_step.c */
     _Atomic size_t n_steps REBUILT;
     /* A counting Bloom filter of the inodes that deferred ops affect. */
@@ -242,6 +252,14 @@ int64_t session_valid_until(const struct session_shard *shard, int64_t sent_ms);
 /* Call session_config.alive with the time before which no shard expires the
  * session. */
 void session_notify_alive(struct session *session);
+
+/* Send heartbeats of the session `number` to the shard until it replies.
+ * `deadline_ms` is as in struct meta_submission.
+ * Errors: -ESTALE the session is lost; those of the RPCs */
+MUST_CHECK int session_confirm(struct session *session,
+                               uint32_t index,
+                               uint64_t number,
+                               int64_t deadline_ms);
 
 /* Handle -ESTALE from a shard for an op of the session `number`, which another
  * thread may have replaced already. Confirm that the session is lost, then
@@ -391,16 +409,14 @@ void session_order_note_beat_locked(struct session_shard *shard,
 /* session_promise.c ---------------------------------------------------------
  */
 
-/* meta_client_submit(), which also renews the shard's grant. */
+/* meta_client_submit(), which also renews the shard's grant, and wakes a
+ * dormant session. */
 MUST_CHECK int session_call(struct session *session,
                             struct meta_submission *submission,
                             Gabion__SubmitReply **ret_reply);
 
 /* Record the grant in a reply of the shard. */
 void session_take_grant_locked(struct session_shard *shard, uint64_t grant);
-
-/* The inode that loses a name by the op; 0: none. */
-uint64_t session_op_victim(const Gabion__Op *op);
 
 /* session_promise() for an op that is about to join the shard's queue, and
  * session_promise_end(). */
@@ -535,7 +551,7 @@ MUST_CHECK int session_flush_inode(struct session *session,
 
 /* Send one heartbeat to each of the shards concurrently, and set their
  * `next_beat_ms`. `rcs[i]` receives the result for `shards[i]`; -ESTALE means
- * that the session is lost. */
+ * that the session is lost. If it is dormant, this wakes it at all shards. */
 void session_send_heartbeats(struct session *session,
                              uint64_t number,
                              const uint32_t *shards,
@@ -553,6 +569,17 @@ int64_t session_heartbeat_step(void *context);
 
 Gabion__SavedSession *session_describe_locked(const struct session *session,
                                               struct arena *arena);
+
+/* session_journal.c -------------------------------------------------------- */
+
+/* Set the op's fields that concern the journal, if there is one. */
+void session_stamp_op_locked(const struct session *session, Gabion__Op *op);
+
+/* The shard has refused the first queued op as a duplicate. Note which of the
+ * later ones its marks cover too. `marks` may be NULL. */
+void session_note_duplicates(struct session *session,
+                             struct session_shard *shard,
+                             const Gabion__JournalMarks *marks);
 
 /* session_record.c --------------------------------------------------------- */
 

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -22,8 +23,13 @@
 #define CLOSE_MS 5000
 #define POLL_MS  20
 
-/* No session outlives its mount for so long, unless its cluster is down. */
+/* After this time, the marker of another cluster is dropped. Its session has
+ * long been dormant, unless that cluster is down. */
 #define AGE_MAX_S 86400
+
+/* The boot id, which has 37 bytes, and two numbers in hex. */
+#define BOOT_ID_SIZE 40u
+#define STAMP_SIZE   (BOOT_ID_SIZE + 36u)
 
 /* CLUSTER-SESSION, both in hex. */
 #define NAME_SIZE 34u
@@ -40,6 +46,51 @@ static void name_of(uint64_t cluster, uint64_t number, char ret_name[NAME_SIZE])
 {
     (void)snprintf(ret_name, NAME_SIZE, "%016" PRIx64 "-%016" PRIx64, cluster,
                    number);
+}
+
+/* -------------------------------------------------------------- the stamp */
+
+/* Name the file as this run of the kernel knows it.
+ * Errors: -ENODATA the kernel has no boot id; those of open(2) and fstat(2) */
+static int stamp_of(int file, char ret_stamp[STAMP_SIZE])
+{
+    char boot_id[BOOT_ID_SIZE] = "";
+    struct stat attr;
+    ssize_t n;
+    int source;
+
+    if (fstat(file, &attr) != 0) {
+        return -errno;
+    }
+    source = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
+    if (source < 0) {
+        return -errno;
+    }
+    n = read(source, boot_id, sizeof boot_id - 1);
+    (void)close(source);
+    (void)snprintf(ret_stamp, STAMP_SIZE, "%s%" PRIx64 " %" PRIx64 "\n",
+                   boot_id, (uint64_t)attr.st_dev, (uint64_t)attr.st_ino);
+    return n > 0 ? 0 : -ENODATA;
+}
+
+/* Errors: those of stamp_of() and pwrite(2) */
+static int write_stamp(int file)
+{
+    char stamp[STAMP_SIZE] = "";
+    int rc = stamp_of(file, stamp);
+
+    return rc == 0 && pwrite(file, stamp, strlen(stamp), 0) < 0 ? -errno : rc;
+}
+
+/* Whether the file is the one that its mount has locked, in this kernel. */
+static bool is_original(int file)
+{
+    char expected[STAMP_SIZE] = "";
+    char stamp[STAMP_SIZE] = "";
+
+    return stamp_of(file, expected) == 0 &&
+           pread(file, stamp, sizeof stamp - 1, 0) > 0 &&
+           strcmp(stamp, expected) == 0;
 }
 
 /* ------------------------------------------------------------- the folder */
@@ -133,7 +184,8 @@ static bool parse_name(const char *name,
     return *end == '\0';
 }
 
-/* The lock of a marker is free once its mount has died. */
+/* The lock of an original marker is free once its mount has died. Any other
+ * marker proves nothing, and is only removed. */
 static void close_dead(struct meta_client *meta, uint64_t cluster, DIR *list)
 {
     int64_t deadline_ms = clock_mono_ms() + CLOSE_MS;
@@ -150,7 +202,8 @@ static void close_dead(struct meta_client *meta, uint64_t cluster, DIR *list)
         }
         file = openat(folder, entry->d_name, O_RDONLY | O_CLOEXEC);
         if (file >= 0 && flock(file, LOCK_EX | LOCK_NB) == 0 &&
-            ((its_cluster == cluster &&
+            (!is_original(file) ||
+             (its_cluster == cluster &&
               close_session(meta, number, deadline_ms)) ||
              is_old(file))) {
             (void)unlinkat(folder, entry->d_name, 0);
@@ -167,9 +220,8 @@ static int make_file(struct session_marker *mark)
 {
     mark->file = openat(mark->folder, mark->name,
                         O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    return mark->file >= 0 && flock(mark->file, LOCK_SH) == 0 &&
-                   fsync(mark->folder) == 0
-               ? 0
+    return mark->file >= 0 && flock(mark->file, LOCK_SH) == 0
+               ? write_stamp(mark->file)
                : -errno;
 }
 
@@ -219,7 +271,6 @@ void session_marker_set(struct session_marker *mark, uint64_t number)
     name_of(mark->cluster, number, name);
     if (renameat(mark->folder, mark->name, mark->folder, name) == 0) {
         memcpy(mark->name, name, NAME_SIZE);
-        (void)fsync(mark->folder);
     }
 }
 
@@ -237,7 +288,11 @@ int session_marker_share(struct session_marker *mark, uint64_t number)
     if (mark->file < 0) {
         return errno == ENOENT ? 0 : -errno;
     }
-    return flock(mark->file, LOCK_SH | LOCK_NB) == 0 ? 0 : -errno;
+    if (flock(mark->file, LOCK_SH | LOCK_NB) != 0) {
+        return -errno;
+    }
+    /* The markers of release 0.6.0 are empty. */
+    return lseek(mark->file, 0, SEEK_END) == 0 ? write_stamp(mark->file) : 0;
 }
 
 void session_marker_free(struct session_marker *mark, bool is_closed)

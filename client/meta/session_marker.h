@@ -1,9 +1,15 @@
 /* A marker file that lets the next mount on this machine close the session of a
- * killed mount. The file is empty, is named after the session number, and is
+ * killed mount. The file is named after the session number, and is
  * locked (flock(2)) for the lifetime of the process.
  *
+ * Only the running kernel knows that a process has died. A copy of the file is
+ * unlocked too, as on a cloned disk or in a restored backup, while its mount
+ * may still run elsewhere. The file therefore contains the kernel's boot id and
+ * its own device and inode numbers, and counts only while all three match. It
+ * need not survive a reboot.
+ *
  * Without it, the locks and leases of a dead mount would stay in force until
- * its session expires. That only delays most waiters. But SQLite takes such a
+ * its session times out. That only delays most waiters. But SQLite takes such a
  * lock as a sign that another process keeps the -shm file up to date, and would
  * miss committed transactions.
  *

@@ -11,7 +11,9 @@
 #include "common/clock.h"
 #include "common/feature.h"
 
+#include "client/ledger/ledger_journal.h"
 #include "client/meta/session_impl.h"
+#include "client/meta/session_journal.h"
 #include "client/meta/unsaved.h"
 
 /* ------------------------------------------------------------------ grants */
@@ -24,14 +26,46 @@ void session_take_grant_locked(struct session_shard *shard, uint64_t grant)
     }
 }
 
+/* The pauses of the mount that one submission outlasts. */
+#define WAKES_MAX 8u
+
+/* A shard refuses the ops of a dormant session as it does those of an expired
+ * one. The refused attempt has had no effect, so it does not count. */
+static int submit_awake(struct session *session,
+                        struct meta_submission *submission,
+                        Gabion__SubmitReply **ret_reply)
+{
+    const Gabion__Op *op = submission->ops[0];
+    bool may_wake = session->config.may_be_dormant &&
+                    op->body_case != GABION__OP__BODY_CLOSE_SESSION;
+    int rc = meta_client_submit(session->config.meta, submission, ret_reply);
+
+    for (unsigned i = 0; may_wake && rc == -ESTALE && i < WAKES_MAX; i++) {
+        unsigned n_earlier = submission->attempts - 1;
+
+        rc = session_confirm(session, submission->shard, op->session,
+                             submission->deadline_ms);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = meta_client_submit(session->config.meta, submission, ret_reply);
+        submission->attempts += n_earlier;
+    }
+    return rc;
+}
+
 int session_call(struct session *session,
                  struct meta_submission *submission,
                  Gabion__SubmitReply **ret_reply)
 {
     int rc;
 
+    if (session_replay_error(session) != 0 &&
+        submission->ops[0]->body_case != GABION__OP__BODY_CLOSE_SESSION) {
+        return -EIO; /* H9 */
+    }
     submission->wants_grant = session->config.wants_grants;
-    rc = meta_client_submit(session->config.meta, submission, ret_reply);
+    rc = submit_awake(session, submission, ret_reply);
     if (rc == 0 || rc == -ENOSPC) {
         struct session_shard *shard = &session->shards[submission->shard];
 
@@ -70,7 +104,8 @@ static bool promise_locked(struct session *session,
     if (shard->feature_level < FEATURE_LEVEL_GRANTS ||
         !is_granted_locked(session, shard, size) ||
         session_queue_is_stuck_locked(shard) ||
-        (destroys && is_protecting_locked(session))) {
+        (destroys && is_protecting_locked(session)) ||
+        !ledger_may_promise(session->ledger)) {
         return false;
     }
     shard->promised += size;

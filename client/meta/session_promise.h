@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "proto/metadata.pb-c.h"
 
 /* How long calls that destroy data fail after promised data was refused. The
  * program that has written it may be about to remove its source. */
@@ -45,6 +46,9 @@ void session_promise_broken(struct session *session,
 
 /* How often promised data or a promised name has been lost. */
 uint64_t session_n_data_losses(struct session *session);
+
+/* The inode that loses a name by the op; 0: none. */
+uint64_t session_op_victim(const Gabion__Op *op);
 
 /* Whether a call may destroy data, once all promises have been flushed.
  * Errors: -ENOSPC, -EIO promised data has recently been refused */

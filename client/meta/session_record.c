@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "client/api/call_step.h"
+#include "client/ledger/ledger_changes.h"
 #include "client/meta/session_handover.h"
 #include "client/meta/session_impl.h"
 
@@ -72,6 +73,7 @@ void session_number_op_locked(struct session *session,
     if (session->config.qualify != NULL) {
         session->config.qualify(session->config.context, op);
     }
+    session_stamp_op_locked(session, op);
     op->sequence = sequence_window_begin(&shard->window);
     session_use_number_locked(session);
     if (is_step(session, op, &step)) {
@@ -116,12 +118,34 @@ static struct ledger_key key_of(const struct deferred *deferred)
     return LEDGER_KEY(LEDGER_OPS, deferred->order, deferred->id);
 }
 
+/* A commit takes over the number of its data. */
+static void pin_op_locked(struct session *session, Gabion__Op *op)
+{
+    if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
+        ledger_pin_change(session->ledger, op->change);
+    } else {
+        op->change = ledger_pin_new_change(session->ledger);
+    }
+}
+
+static void note_cancelled_locked(struct session *session,
+                                  const struct deferred *deferred)
+{
+    if (deferred->is_cancelled) {
+        session->cancelled = MAX(session->cancelled, deferred->op->change);
+    }
+}
+
 void session_record_op_locked(struct session *session,
                               struct deferred *deferred)
 {
     if (session->ledger == NULL || deferred->result != NULL) {
         return;
     }
+    if (deferred->id == 0) {
+        pin_op_locked(session, deferred->op);
+    }
+    note_cancelled_locked(session, deferred);
     Gabion__SavedOp saved = GABION__SAVED_OP__INIT;
     Gabion__Op op = *deferred->op;
     struct ledger_record records[2] = { { .message = &saved.base } };
@@ -161,6 +185,7 @@ void session_erase_op_locked(struct session *session,
                              const struct deferred *deferred)
 {
     ledger_erase(session->ledger, key_of(deferred));
+    ledger_unpin_change(session->ledger, deferred->op->change);
 }
 
 /* An op that was sent is sent again with the same number. If the one before it
@@ -208,6 +233,8 @@ int session_load_op(struct session *session, const Gabion__SavedOp *saved)
     assert(session->is_frozen && saved->order >= session->last_order);
     session->last_order = saved->order;
     session->last_op_id = MAX(session->last_op_id, saved->id);
+    ledger_pin_change(session->ledger, deferred->op->change);
+    note_cancelled_locked(session, deferred);
     load_sequence_locked(session, shard, deferred->op);
     session_order_hold_locked(session, saved->queue);
     session_queue_link_locked(

@@ -281,13 +281,11 @@ static void limit(const Gabion__Quota *quota,
     }
 }
 
-int quotas_limit_statfs(struct quotas *quotas,
-                        uint64_t ino,
-                        struct statvfs *stat)
+static int limit_by_target(struct quotas *quotas,
+                           struct quota_target target,
+                           struct quota_amount least,
+                           struct statvfs *stat)
 {
-    const struct quota_target target = { ino, 0, QUOTA_NO_OWNER,
-                                         QUOTA_NO_OWNER };
-    struct quota_amount least = { UINT64_MAX, UINT64_MAX };
     struct quota_charge charge = { 0 };
     Gabion__AllowanceReply *reply = NULL;
     int rc = quotas_find(quotas, target, &charge);
@@ -303,4 +301,28 @@ int quotas_limit_statfs(struct quotas *quotas,
     }
     gabion__allowance_reply__free_unpacked(reply, NULL);
     return rc;
+}
+
+int quotas_limit_statfs(struct quotas *quotas,
+                        uint64_t ino,
+                        struct statvfs *stat)
+{
+    const struct quota_target target = { ino, 0, QUOTA_NO_OWNER,
+                                         QUOTA_NO_OWNER };
+
+    return limit_by_target(
+        quotas, target, (struct quota_amount){ UINT64_MAX, UINT64_MAX }, stat);
+}
+
+int quotas_limit_statfs_of_owner(struct quotas *quotas,
+                                 uint32_t uid,
+                                 uint32_t gid,
+                                 struct statvfs *stat)
+{
+    const struct quota_target target = { 0, 0, quotas_owner(quotas, uid),
+                                         quotas_owner(quotas, gid) };
+    const struct quota_amount left = { stat->f_bavail * stat->f_frsize,
+                                       stat->f_favail };
+
+    return limit_by_target(quotas, target, left, stat);
 }

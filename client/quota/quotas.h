@@ -138,3 +138,10 @@ MUST_CHECK int quotas_find_links(struct quotas *quotas,
 MUST_CHECK int quotas_limit_statfs(struct quotas *quotas,
                                    uint64_t ino,
                                    struct statvfs *stat);
+
+/* Reduce them further if the quota of the user or of the group has less room.
+ * Either may be QUOTA_NO_OWNER. */
+MUST_CHECK int quotas_limit_statfs_of_owner(struct quotas *quotas,
+                                            uint32_t uid,
+                                            uint32_t gid,
+                                            struct statvfs *stat);

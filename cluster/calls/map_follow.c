@@ -253,7 +253,8 @@ static int ask(struct map_follow *follow,
         rc = take_reply(follow, (const Gabion__GetMapReply *)call.reply, known,
                         ret_newer);
     } else if (rc == -EACCES) {
-        log_refusal(node, rpc_call_reason(&call));
+        errmsg_set(&follow->refusal, "%s", rpc_call_reason(&call));
+        log_refusal(node, follow->refusal.text);
     }
     rpc_call_clear(&call);
     return rc;

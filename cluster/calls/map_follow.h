@@ -29,6 +29,8 @@ struct map_follow {
     bool (*should_abort)(void *context);
     void *context; /* borrowed, for should_abort */
 
+    struct errmsg refusal; /* a node's reason for the last -EACCES */
+
     size_t turn;          /* private: selects the next node to poll */
     int64_t return_ms;    /* private: when to try the parents again */
     unsigned n_steps;     /* private: as a listed replica */

@@ -165,7 +165,8 @@ ROW(OPEN_SESSION, open_session, apply_open_session, TRAITS(OP_UNMETERED), LEVEL(
     PERMISSION(OP_FOR_READERS), CONFINE(confine_open_session(authorizer, body)), \
     REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0)) \
 ROW(CLOSE_SESSION, close_session, apply_close_session, TRAITS(OP_LEASES | OP_UNMETERED | OP_ORPHANS | OP_FREES), \
-    LEVEL(0), VALIDATE(0), SPACE(0), AFTER(after_unblocking), HISTORY(0), LOCKS(0), INODES(0, 0), \
+    LEVEL(body->dormancy != GABION__DORMANCY__DORMANCY_UNCHANGED ? FEATURE_LEVEL_DORMANCY : 0), \
+    VALIDATE(0), SPACE(0), AFTER(after_unblocking), HISTORY(0), LOCKS(0), INODES(0, 0), \
     REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_READERS), CONFINE(0), \
     REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0)) \
 ROW(RESERVE_INODES, reserve_inodes, apply_reserve_inodes, TRAITS(OP_UNMETERED), LEVEL(0), \
@@ -184,7 +185,7 @@ ROW(GIVE_LEASES, give_leases, apply_give_leases, TRAITS(OP_LEASES | OP_UNMETERED
     INODES(body->n_ino, body->ino[i]), REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_READERS), \
     CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, EREMOTEIO)) \
 ROW(LOCK_FILE, lock_file, apply_lock_file, TRAITS(0), LEVEL(0), VALIDATE(validate_lock(body, msg)), \
-    SPACE(body->type != 0 ? OP_BYTES : 0), AFTER(NULL), HISTORY(0), LOCKS(count_locks(body)), \
+    SPACE(0), AFTER(NULL), HISTORY(body->type != 0 ? KEEPS_ALWAYS : 0), LOCKS(count_locks(body)), \
     INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), PERMISSION(OP_FOR_READERS), \
     CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0))
 

@@ -1,6 +1,5 @@
-/* What a client with root squashing (Confines.squash) may not create: device
- * nodes and file capabilities. Another mount of the filesystem might honour
- * them. */
+/* What a confined client may not create: set-ID files, device nodes and file
+ * capabilities. Another mount of the filesystem might honour them. */
 #pragma once
 
 #include <stdint.h>
@@ -8,6 +7,8 @@
 #include <sys/stat.h>
 
 #include "proto/cluster.pb-c.h"
+
+#define ROOT_ONLY_XATTR "security.capability"
 
 /* The user or group that nodes store when such a client names `owner`. */
 static inline uint32_t root_only_squash(Gabion__Squash squash, uint32_t owner)
@@ -18,6 +19,13 @@ static inline uint32_t root_only_squash(Gabion__Squash squash, uint32_t owner)
                    (squash == GABION__SQUASH__SQUASH_ROOT && owner == 0)
                ? nobody
                : owner;
+}
+
+/* The set-ID bits of an inode of this type. Those of a directory give no
+ * privilege. */
+static inline uint32_t root_only_bits(uint32_t type)
+{
+    return S_ISDIR(type) ? 0 : S_ISUID | S_ISGID;
 }
 
 /* Whether `mode` and `rdev` describe a device node. The character device 0:0
@@ -31,7 +39,7 @@ static inline bool root_only_node(uint32_t mode, uint64_t rdev)
  * NUL-terminated. */
 static inline bool root_only_xattr(const void *name, size_t length)
 {
-    static const char capability[] = "security.capability";
+    static const char capability[] = ROOT_ONLY_XATTR;
 
     return length == sizeof capability - 1 &&
            memcmp(name, capability, length) == 0;

@@ -66,6 +66,25 @@ static pid_t parse_autofs_group(const char *type, const char *rest)
                : 0;
 }
 
+/* `rest` begins at the separator. The mount's own options precede that. */
+static void parse_options(const char *line,
+                          const char *rest,
+                          struct mountpoint_line *ret_line)
+{
+    const char *of_filesystem = strrchr(rest, ' ');
+    const char *owner = strstr(of_filesystem, ",user_id=");
+    char own[256] = "";
+
+    (void)sscanf(line, "%*s %*s %*s %*s %*s %255s", own);
+    ret_line->is_read_only = strncmp(own, "ro", 2) == 0;
+    ret_line->is_idmapped = strstr(own, ",idmapped") != NULL;
+    ret_line->has_read_only_filesystem = strncmp(of_filesystem, " ro", 3) == 0;
+    ret_line->owner =
+        owner != NULL ? (uid_t)strtoul(owner + strlen(",user_id="), NULL, 10)
+                      : 0;
+    ret_line->is_shared = false;
+}
+
 int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
 {
     const char *type = strstr(line, " - ");
@@ -83,6 +102,7 @@ int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
     ret_line->id = (unsigned)strtoul(line, &rest, 10);
     ret_line->parent_id = (unsigned)strtoul(rest, NULL, 10);
     ret_line->autofs_group = parse_autofs_group(ret_line->type, type);
+    parse_options(line, type, ret_line);
     unescape(ret_line->root);
     unescape(ret_line->path);
     unescape(ret_line->source);

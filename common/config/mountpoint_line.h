@@ -17,6 +17,13 @@ struct mountpoint_line {
     char source[4096];  /* of a Gabion mount: HOSTS:/[SUBDIR] */
     char type[64];      /* "fuse.gabion" */
     pid_t autofs_group; /* of autofs: the process group that it lets pass */
+    uid_t owner;        /* of FUSE: the user who has mounted it */
+    bool is_read_only;  /* this mount, whatever its filesystem is */
+    bool has_read_only_filesystem;
+    bool is_idmapped;
+    /* Not in the table. Once this mount is gone, any other of its filesystem
+     * stands for it: see mountpoint_update() of fusefs. */
+    bool is_shared;
 };
 
 /* Parse one mountinfo line. Pure function. Errors: -EINVAL malformed line */

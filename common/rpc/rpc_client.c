@@ -13,6 +13,7 @@
 #include "common/metrics.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client_internal.h"
+#include "common/rpc/rpc_client_role.h"
 #include "common/rpc/rpc_distance.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_peer.h"
@@ -225,6 +226,15 @@ int rpc_client_set_identity(struct rpc_client *client,
 bool rpc_client_has_identity(struct rpc_client *client)
 {
     LOCK_GUARD(&client->lock);
+    return client->identity != NULL;
+}
+
+bool rpc_client_role(struct rpc_client *client, struct role *ret_role)
+{
+    LOCK_GUARD(&client->lock);
+    if (client->identity != NULL) {
+        *ret_role = *identity_role(client->identity);
+    }
     return client->identity != NULL;
 }
 

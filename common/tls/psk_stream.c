@@ -9,6 +9,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <limits.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <pthread.h>
@@ -31,6 +32,9 @@
 /* The fastest of the ciphers that every implementation has. */
 #define PREFERRED_CIPHER TLS1_3_RFC_AES_128_GCM_SHA256
 
+/* The codes of the ciphers of TLS 1.3 follow this one. */
+#define TLS13_CODES 0x1300u
+
 struct batch {
     uint8_t *data; /* borrowed; NULL: no write is in progress */
     size_t size;
@@ -38,8 +42,9 @@ struct batch {
 };
 
 struct psk_stream {
-    int fd;   /* borrowed */
-    SSL *ssl; /* owned */
+    int fd;                   /* borrowed */
+    SSL *ssl;                 /* owned */
+    const SSL_CIPHER *cipher; /* static: the only one that a client offers */
     struct batch batch;
     uint8_t *backlog; /* owned: encrypted, but not sent; may be NULL */
     size_t backlog_size;
@@ -52,7 +57,7 @@ struct psk_stream {
 static struct {
     SSL_CTX *context;
     BIO_METHOD *method;
-    const SSL_CIPHER *cipher; /* the only one that a client offers */
+    uint8_t ciphers;
 } shared;
 
 /* --------------------------------------------------------------- the socket */
@@ -320,7 +325,7 @@ static int offer_key(SSL *ssl,
     (void)digest;
     *ret_identity = stream->identity;
     *ret_size = sizeof stream->identity;
-    *ret_session = make_session(stream, shared.cipher);
+    *ret_session = make_session(stream, stream->cipher);
     return *ret_session != NULL;
 }
 
@@ -363,21 +368,46 @@ int psk_stream_handshake(struct psk_stream *stream)
 
 /* --------------------------------------------------------------- life cycle */
 
-/* Choose among the ciphers that the machine's openssl.cnf allows. */
-static const SSL_CIPHER *choose_cipher(const SSL_CTX *context)
+/* Its bit in psk_stream_ciphers(), or 0 for a cipher of an older protocol. */
+static uint8_t cipher_bit(const SSL_CIPHER *cipher)
+{
+    unsigned code = SSL_CIPHER_get_protocol_id(cipher);
+
+    return code > TLS13_CODES && code < TLS13_CODES + CHAR_BIT
+               ? (uint8_t)(1u << (code - TLS13_CODES))
+               : 0;
+}
+
+static uint8_t list_ciphers(const SSL_CTX *context)
 {
     const STACK_OF(SSL_CIPHER) *ciphers = SSL_CTX_get_ciphers(context);
+    uint8_t bits = 0;
+
+    for (int i = 0; i < sk_SSL_CIPHER_num(ciphers); i++) {
+        bits |= cipher_bit(sk_SSL_CIPHER_value(ciphers, i));
+    }
+    return bits;
+}
+
+/* Choose a cipher that both ends allow. If none is known, one of this end may
+ * still work. */
+static const SSL_CIPHER *choose_cipher(uint8_t of_server)
+{
+    const STACK_OF(SSL_CIPHER) *ciphers = SSL_CTX_get_ciphers(shared.context);
+    uint8_t usable =
+        (shared.ciphers & of_server) != 0 ? of_server : shared.ciphers;
     const SSL_CIPHER *chosen = NULL;
 
     for (int i = 0; i < sk_SSL_CIPHER_num(ciphers); i++) {
         const SSL_CIPHER *cipher = sk_SSL_CIPHER_value(ciphers, i);
 
-        if (SSL_CIPHER_get_kx_nid(cipher) == NID_kx_any &&
+        if ((cipher_bit(cipher) & usable) != 0 &&
             (chosen == NULL ||
              strcmp(SSL_CIPHER_get_name(cipher), PREFERRED_CIPHER) == 0)) {
             chosen = cipher;
         }
     }
+    assert(chosen != NULL); /* configure() has found one */
     return chosen;
 }
 
@@ -392,8 +422,8 @@ static bool configure(SSL_CTX *context)
     SSL_CTX_set_default_read_buffer_len(context, BATCH_SIZE + BATCH_OVERHEAD);
     SSL_CTX_set_psk_use_session_callback(context, offer_key);
     SSL_CTX_set_psk_find_session_callback(context, find_key);
-    shared.cipher = choose_cipher(context);
-    return shared.cipher != NULL && SSL_CTX_set_num_tickets(context, 0) == 1 &&
+    shared.ciphers = list_ciphers(context);
+    return shared.ciphers != 0 && SSL_CTX_set_num_tickets(context, 0) == 1 &&
            SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1;
 }
 
@@ -412,15 +442,28 @@ static void set_up_once(void)
     ERR_clear_error();
 }
 
+static bool set_up(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, set_up_once);
+    return shared.context != NULL;
+}
+
+uint8_t psk_stream_ciphers(void)
+{
+    return set_up() ? shared.ciphers : 0;
+}
+
 /* The server's name is that of all other connections, for firewalls. */
-static bool become_client(SSL *ssl)
+static bool become_client(SSL *ssl, const SSL_CIPHER *cipher)
 {
     static char host[] = IDENTITY_HOST;
 
     SSL_set_connect_state(ssl);
     SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
     return SSL_set_tlsext_host_name(ssl, host) == 1 &&
-           SSL_set_ciphersuites(ssl, SSL_CIPHER_get_name(shared.cipher)) == 1;
+           SSL_set_ciphersuites(ssl, SSL_CIPHER_get_name(cipher)) == 1;
 }
 
 static bool set_up_ssl(struct psk_stream *stream, bool is_server)
@@ -439,24 +482,23 @@ static bool set_up_ssl(struct psk_stream *stream, bool is_server)
         SSL_set_accept_state(stream->ssl);
     }
     return SSL_set_app_data(stream->ssl, stream) == 1 &&
-           (is_server || become_client(stream->ssl));
+           (is_server || become_client(stream->ssl, stream->cipher));
 }
 
 struct psk_stream *psk_stream_new(
     int fd,
     const uint8_t identity[PSK_STREAM_IDENTITY_SIZE],
     const uint8_t key[PSK_STREAM_KEY_SIZE],
+    uint8_t ciphers,
     bool is_server)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    struct psk_stream *stream;
+    struct psk_stream *stream = set_up() ? calloc(1, sizeof *stream) : NULL;
 
-    (void)pthread_once(&once, set_up_once);
-    stream = shared.context != NULL ? calloc(1, sizeof *stream) : NULL;
     if (stream == NULL) {
         return NULL;
     }
     stream->fd = fd;
+    stream->cipher = is_server ? NULL : choose_cipher(ciphers);
     memcpy(stream->identity, identity, sizeof stream->identity);
     memcpy(stream->key, key, sizeof stream->key);
     if (!set_up_ssl(stream, is_server)) {

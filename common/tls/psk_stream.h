@@ -25,12 +25,19 @@
 
 struct psk_stream;
 
+/* The ciphers that this machine's openssl.cnf allows. Bit n stands for the code
+ * 0x1300 + n of RFC 8446, appendix B.4, so bit 0 is never set. */
+uint8_t psk_stream_ciphers(void);
+
 /* `fd` is borrowed. The client's first bytes contain `identity` in plain text.
+ * A key is bound to one cipher, so the client must choose one that the server
+ * allows. `ciphers` is the server's psk_stream_ciphers(), or 0 if unknown.
  * Returns NULL when out of memory, or if OpenSSL allows no TLS 1.3. */
 struct psk_stream *psk_stream_new(
     int fd,
     const uint8_t identity[PSK_STREAM_IDENTITY_SIZE],
     const uint8_t key[PSK_STREAM_KEY_SIZE],
+    uint8_t ciphers,
     bool is_server);
 
 /* NULL is allowed. */

@@ -21,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "common/fd_io.h"
@@ -129,9 +130,26 @@ int claim_sync(struct call *call)
     return rc == -ENOENT ? 0 : rc;
 }
 
+/* Returns false, and sets errno, on failure. */
+static bool encrypt_record(struct call *call, const char *path)
+{
+    static const char policy[] = "default,encrypted";
+    int fd = call_keep(
+        call, openat(call->directory, path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
+
+    return fd >= 0 &&
+           fsetxattr(fd, "gabion.policy", policy, strlen(policy), 0) == 0;
+}
+
+/* Only one of the two directories may have been encrypted. */
 static int move_record(struct call *call, const char *from, const char *to)
 {
-    if (renameat(call->directory, from, call->directory, to) != 0) {
+    int rc = renameat(call->directory, from, call->directory, to);
+
+    if (rc != 0 && errno == EXDEV && encrypt_record(call, from)) {
+        rc = renameat(call->directory, from, call->directory, to);
+    }
+    if (rc != 0) {
         return call_fail_system(call, errno, "rename", from);
     }
     return claim_sync(call);

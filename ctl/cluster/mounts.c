@@ -28,8 +28,8 @@ static int fetch(const struct tree_call *call,
                  Gabion__ListMountsReply **ret_list,
                  struct errmsg *msg)
 {
-    return mount_list_fetch(call->rpc, call->map, clock_mono_ms() + FETCH_MS,
-                            ret_list, msg);
+    return mount_list_fetch_all(call->rpc, call->map,
+                                clock_mono_ms() + FETCH_MS, ret_list, msg);
 }
 
 /* Errors: those of mount_list_fetch() */
@@ -216,7 +216,9 @@ static const char help[] =
     "\n"
     "States:\n"
     "  active        it sends heartbeats\n"
-    "  unresponsive  it has missed heartbeats, and expires after 15 s without one\n"
+    "  unresponsive  it has missed heartbeats, and other clients may wait for it\n"
+    "  dormant       a mount without a heartbeat for 15 s. It keeps its locks and\n"
+    "                leases until another client needs them\n"
     "  evicted       it can change nothing, and its locks are about to be released\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS JSON_OPTION

@@ -216,6 +216,17 @@ int client_add_without_identity(struct rpc_client *rpc,
     return register_client(rpc, map, client, &role, &place, msg);
 }
 
+int client_check_path(struct rpc_client *rpc,
+                      const struct cluster_map *map,
+                      const char *path,
+                      struct errmsg *msg)
+{
+    struct tree_path place;
+    int rc = find_directory(rpc, map, path, &place, msg);
+
+    return rc == -EEXIST ? 0 : rc;
+}
+
 int client_renew(const struct tree_call *call, struct errmsg *msg)
 {
     const char *name = call->operands[0];

@@ -53,6 +53,14 @@ MUST_CHECK int client_add_without_identity(struct rpc_client *rpc,
                                            const struct client_new *client,
                                            struct errmsg *msg);
 
+/* Check a path as client_add_without_identity() does, and change nothing.
+ * Errors, described in `msg`: -ENOTDIR; -ENAMETOOLONG; those of
+ * tree_path_descend() */
+MUST_CHECK int client_check_path(struct rpc_client *rpc,
+                                 const struct cluster_map *map,
+                                 const char *path,
+                                 struct errmsg *msg);
+
 /* Issue another identity for an existing client, to replace one that expires or
  * to rotate its key. The old identity remains valid. Errors: those of
  * create_identity(); -ENOENT */

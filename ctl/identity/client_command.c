@@ -15,6 +15,7 @@
 #include "common/config.h"
 #include "common/tls/role.h"
 #include "ctl/setup/setup.h"
+#include "ctl/setup/setup_undo.h"
 
 /* clang-format off */
 static const char help[] =
@@ -23,6 +24,7 @@ static const char help[] =
     "                  [--mode ro|rw] [--squash root|all]\n"
     "gabion client setup FILE MOUNTPOINT [--automount | --fstab] [--path DIR]\n"
     "                    [--options OPTION,...]\n"
+    "gabion client setup --undo MOUNTPOINT\n"
     "gabion client renew NAME FILE\n"
     "gabion client limit NAME [--ops N] [--bytes SIZE] [--json]\n"
     "gabion client remove NAME\n"
@@ -36,9 +38,8 @@ static const char help[] =
     "          the client's machine, and run setup there\n"
     "  setup   on the client's machine, as root: try a mount with the identity in\n"
     "          FILE, install that in /etc/gabion, and write and start a systemd unit\n"
-    "          that mounts at every boot. If the machine has mounted the directory\n"
-    "          already, the unit is a bind mount. FILE names the cluster's hosts,\n"
-    "          unless --cluster does\n"
+    "          that mounts at every boot. FILE names the cluster's hosts, unless\n"
+    "          --cluster does. Other commands then use that cluster and identity\n"
     "  renew   write a new identity for a client, to replace an expired one.\n"
     "          Identities are valid for ten years, and mounts renew them in time\n"
     "  limit   show or set rate limits, shared by all mounts of the client. Reads,\n"
@@ -54,7 +55,8 @@ static const char help[] =
     "  --path DIR       restrict the client to DIR, a path from the root of the\n"
     "                   Gabion filesystem. DIR is created with its parents, unless it\n"
     "                   is the directory of another client. As between filesystems,\n"
-    "                   mv into or out of it copies, and hard links cannot cross\n"
+    "                   mv into or out of it copies, and hard links cannot cross.\n"
+    "                   The client cannot store set-ID files, capabilities or devices\n"
     "  --owner USER[:GROUP]\n"
     "                   owner of the new DIR, with mode 0755: numeric ids, or names\n"
     "                   on this machine (default: root, and mode 1777 like /tmp if\n"
@@ -70,6 +72,8 @@ static const char help[] =
     "  --path DIR       the directory to mount (default: all that the client may)\n"
     "  --options OPTION,...\n"
     "                   further options of mount.gabion(8)\n"
+    "  --undo           unmount, and remove the units, and the identity unless\n"
+    "                   another mount needs it\n"
     "\n"
     "Options of limit:\n"
     "  --ops N          requests per second, at least 10; 0 for no limit\n"
@@ -309,8 +313,31 @@ static int run_add(const struct tree_call *call, struct errmsg *msg)
                    : rc;
 }
 
+static int check_undo(const struct tree_call *call, struct errmsg *msg)
+{
+    size_t n_options = 0;
+
+    for (size_t i = 0; i < TREE_OPTIONS_MAX; i++) {
+        n_options += call->values[i] != NULL;
+    }
+    if (call->n_operands == 0) {
+        return argument_missing("the mount point", msg);
+    }
+    return call->n_operands > 1 || n_options > 1
+               ? argument_refuse("--undo takes only the mount point", msg)
+               : 0;
+}
+
 static int check_setup(struct tree_call *call, struct errmsg *msg)
 {
+    if (tree_call_has(call, "undo")) {
+        return check_undo(call, msg);
+    }
+    if (call->n_operands < 2) {
+        return argument_missing(call->n_operands == 0 ? "the identity file"
+                                                      : "the mount point",
+                                msg);
+    }
     return tree_call_has(call, "automount") && tree_call_has(call, "fstab")
                ? argument_refuse("--automount and --fstab exclude each other: "
                                  "use --fstab --options x-systemd.automount",
@@ -332,7 +359,9 @@ static int run_setup(const struct tree_call *call, struct errmsg *msg)
                                                    : SETUP_MOUNT,
     };
 
-    return setup_run(&setup, call->file, msg);
+    return tree_call_has(call, "undo")
+               ? setup_undo(call->operands[0], call->file, msg)
+               : setup_run(&setup, call->file, msg);
 }
 
 static int run_limit(const struct tree_call *call, struct errmsg *msg)
@@ -359,8 +388,9 @@ static const struct tree_command subcommands[] = {
     { "add", .required = { NAME, NEW_FILE },
       .options = { "authority=", "path=", "owner=", "mode=", "squash=" },
       .parse_operand = client_parse_name, .check = check_add, .run = run_add },
-    { "setup", .required = { "the identity file", "the mount point" },
-      .options = { "cluster=", "path=", "options=", "automount", "fstab" },
+    { "setup", .n_optional = 2,
+      .options = { "cluster=", "path=", "options=", "automount", "fstab",
+                   "undo" },
       .flags = TREE_LOCAL | TREE_NO_JSON | TREE_NO_CLUSTER_OPTIONS,
       .check = check_setup, .run = run_setup },
     { "renew", .required = { NAME, NEW_FILE }, .options = { "authority=" },

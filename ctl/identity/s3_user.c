@@ -2,12 +2,14 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <regex.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "cli/admin/client_change.h"
 #include "cli/admin/newest_map.h"
 #include "cli/argument_values.h"
+#include "common/log.h"
 #include "common/sorted.h"
 #include "ctl/identity/s3_key.h"
 
@@ -302,6 +304,28 @@ int s3_user_check_pair(const struct tree_call *call,
 
 /* --------------------------------------------------------- the environment */
 
+bool s3_user_has_variable(const char *text)
+{
+    static const char pattern[] =
+        "[$][{][[:alpha:]_][^}]*[}]|"                      /* ${NAME} */
+        "[$][(][[:alpha:]_][^)]*[)]|"                      /* $(NAME) */
+        "[{][{].*[}][}]|<%.*%>|"                           /* Jinja, Go, ERB */
+        "(^|/)[$][[:upper:]_][[:upper:][:digit:]_]*($|/)|" /* $NAME */
+        "^[$][[:lower:]]+(_[[:lower:]]+)+$|"               /* $a_name */
+        "^%[[:alpha:]_][[:alnum:]_]*%$|"                   /* Windows */
+        "^@[[:upper:]_]+@$|"                               /* Autoconf, CMake */
+        "^[<{][-[:alpha:]_ ]+[>}]$|" /* <no value>, {name} */
+        "^undefined$";
+    regex_t regex;
+    bool has_variable = true; /* the safe result without memory */
+
+    if (regcomp(&regex, pattern, REG_EXTENDED | REG_NOSUB) == 0) {
+        has_variable = regexec(&regex, text, 0, NULL, 0) != REG_NOMATCH;
+        regfree(&regex);
+    }
+    return has_variable;
+}
+
 static const char *read_variable(const char *name)
 {
     const char *value = getenv(name); /* NOLINT: one thread */
@@ -327,6 +351,10 @@ int s3_user_read_pair(struct access_key_pair *ret_pair, struct errmsg *msg)
         return argument_refuse("GABION_S3_SECRET_KEY must have 8 to 128 "
                                "printable ASCII characters",
                                msg);
+    }
+    if (s3_user_has_variable(secret)) {
+        log_warn("GABION_S3_SECRET_KEY looks like a variable that nothing has "
+                 "expanded, but that text is the secret key");
     }
     return 0;
 }

@@ -24,8 +24,13 @@ MUST_CHECK int s3_user_put(struct tree_call *call,
                            Gabion__S3Identity *identity,
                            struct errmsg *msg);
 
+/* Whether a text has a variable in the syntax of a shell, Compose, Kubernetes
+ * or a common template language. */
+bool s3_user_has_variable(const char *text);
+
 /* Read $GABION_S3_ACCESS_KEY and $GABION_S3_SECRET_KEY. The id is NULL if
- * neither is set. Errors: -EINVAL, described in `msg` */
+ * neither is set. A secret key with a variable gets a warning. Errors: -EINVAL,
+ * described in `msg` */
 MUST_CHECK int s3_user_read_pair(struct access_key_pair *ret_pair,
                                  struct errmsg *msg);
 

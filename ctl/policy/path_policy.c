@@ -20,9 +20,10 @@
 #include "ctl/policy/cluster_policy.h"
 #include "ctl/tree/trash.h"
 
-#define NAME   "gabion.policy"
-#define REASON "gabion.policy.refusal"
-#define STORED "gabion.policy.stored"
+#define NAME    "gabion.policy"
+#define REASON  "gabion.policy.refusal"
+#define STORED  "gabion.policy.stored"
+#define DECRYPT "gabion.policy.decrypt"
 
 /* Where a bucket has its noncurrent versions. */
 #define S3_RESERVED "/.gabion-s3"
@@ -83,12 +84,18 @@ static int path_policy_get(const char *path,
     return 0;
 }
 
-static int set_one(const char *path, const char *policy, struct errmsg *msg)
+/* A mount of 0.6.0 lacks DECRYPT, and removes encryption without it. */
+static int set_one(const char *path,
+                   const char *policy,
+                   bool decrypts,
+                   struct errmsg *msg)
 {
+    const char *name =
+        decrypts && getxattr(path, DECRYPT, NULL, 0) > 0 ? DECRYPT : NAME;
     struct backoff backoff =
         backoff_until(clock_mono_ms() + LEVEL_WAIT_MS, LEVEL_PAUSE_MS);
 
-    while (setxattr(path, NAME, policy, strlen(policy), 0) != 0) {
+    while (setxattr(path, name, policy, strlen(policy), 0) != 0) {
         int error = errno;
 
         explain(path, error, msg);
@@ -111,6 +118,7 @@ static bool encrypts(const char *policy)
 struct wish {
     const char *policy;    /* borrowed */
     const char *encrypted; /* borrowed; NULL: the same */
+    bool decrypts;
     uint64_t n_kept;
 };
 
@@ -138,7 +146,8 @@ static int grant(const char *path, struct wish *wish, struct errmsg *msg)
         return rc;
     }
     keeps = encrypts(old);
-    rc = set_one(path, keeps ? wish->encrypted : wish->policy, msg);
+    rc = set_one(path, keeps ? wish->encrypted : wish->policy, wish->decrypts,
+                 msg);
     wish->n_kept += rc == 0 && keeps;
     return rc;
 }
@@ -329,7 +338,14 @@ static int check_policy(struct tree_call *call, struct errmsg *msg)
 {
     const char *policy = call->operands[1];
     bool is_recursive = tree_call_has(call, "R");
+    struct errmsg why = { "" };
+    struct local_path local;
 
+    if (local_path_translate(call->operands[0], &local, &why) ==
+        -EHOSTUNREACH) {
+        errmsg_set(msg, "%s", why.text);
+        return -EHOSTUNREACH;
+    }
     call->flags |= is_recursive || is_in_cluster(call->operands[0])
                        ? TREE_SEEDS_OPTIONAL
                        : TREE_LOCAL;
@@ -398,12 +414,13 @@ static int run_on_mount(const struct tree_call *call,
                         struct errmsg *msg)
 {
     const char *path = call->operands[0];
-    struct wish wish = { .policy = call->operands[1] };
+    struct wish wish = { .policy = call->operands[1],
+                         .decrypts = tree_call_has(call, "decrypt") };
     struct arena arena = { 0 };
     int rc = 0;
 
     if (wish.policy != NULL) {
-        if (!encrypts(wish.policy) && !tree_call_has(call, "decrypt")) {
+        if (!encrypts(wish.policy) && !wish.decrypts) {
             wish.encrypted = add_encryption(wish.policy, &arena);
         }
         rc = path_policy_set(call, &wish, stderr, msg);

@@ -7,12 +7,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/local_path.h"
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "ctl/host/host_disks.h"
 #include "ctl/host/host_mounts.h"
 #include "ctl/host/host_service.h"
-#include "ctl/setup/setup_bind.h"
 #include "ctl/setup/setup_identity.h"
 #include "ctl/setup/setup_planned.h"
 #include "ctl/setup/setup_trial.h"
@@ -59,6 +59,10 @@ static int check_mountpoint(struct setup *setup, struct errmsg *msg)
 
     if (rc != 0) {
         return rc;
+    }
+    if (local_path_is_waiting(given)) {
+        errmsg_set(msg, "%s is on a mount that is not connected yet", given);
+        return -EEXIST;
     }
     where = setup->entry.where = host_mounts_canonical(given, &setup->arena);
     if (where[0] != '/' || strstr(where, "//") != NULL ||
@@ -155,7 +159,6 @@ static int plan_entry(struct setup *setup, struct errmsg *msg)
 {
     const char *options = setup->request->options;
     struct setup_entry *entry = &setup->entry;
-    struct mount_overlap other;
     const char *planned;
     struct client_config config = { .seeds = setup->seeds,
                                     .n_seeds = setup->n_seeds,
@@ -166,23 +169,16 @@ static int plan_entry(struct setup *setup, struct errmsg *msg)
         arena_printf(&setup->arena, "%s:/%s", setup->hosts, config.subdir);
     entry->options =
         options != NULL ? arena_printf(&setup->arena, ",%s", options) : "";
-    config.snapshot = strstr(entry->options, ",snapshot=");
     rc = setup_units_check_text("source", entry->what, msg);
-    if (rc != 0) {
+    if (rc != 0 || setup_planned_is_exempt(entry->options)) {
         return rc;
     }
     planned = setup_planned_find(&config, setup->map, &setup->arena);
-    if (planned != NULL) { /* this triggers an automount */
-        (void)access(arena_printf(&setup->arena, "%s/.", planned), F_OK);
-    }
-    if (mount_overlap_find(&config, setup->map, entry->where, &other)) {
-        return setup_bind_consider(&other, setup->identity, entry,
-                                   &setup->arena, msg);
-    }
     if (planned != NULL) {
         errmsg_set(msg,
                    "%s is set up to show some of the same files: mount it "
-                   "first, so that this can become a bind mount",
+                   "first, so that the trial mount can tell whether the two "
+                   "can share a client",
                    planned);
         return -EEXIST;
     }
@@ -210,9 +206,10 @@ static int try_and_install(struct setup *setup, struct errmsg *msg)
     is_default =
         is_default && !mount_source_is_loopback(setup->seeds, setup->n_seeds);
     if (!has_stable_device) {
-        (void)fputs("Note: this machine gives the mount no loop device, so its "
-                    "device number may change at each boot.\n",
-                    stderr);
+        (void)fputs(
+            "Note: the mount cannot have the option stable_device, so its "
+            "device number may change at each boot.\n",
+            stderr);
     }
     entry->options = arena_printf(
         &setup->arena, "%s%s%s%s",
@@ -259,9 +256,7 @@ int setup_run(const struct setup_request *request,
     rc = rc != 0 ? rc : load_identity(&setup, msg);
     rc = rc != 0 ? rc : fetch_map(&setup, msg);
     rc = rc != 0 ? rc : plan_entry(&setup, msg);
-    if (rc == 0 && setup.entry.original == NULL) {
-        rc = try_and_install(&setup, msg);
-    }
+    rc = rc != 0 ? rc : try_and_install(&setup, msg);
     rc = rc != 0 ? rc : make_mountpoint(&setup, msg);
     rc = rc != 0 ? rc : setup_units_apply(&setup.entry, file, msg);
     cluster_map_unref(setup.map);

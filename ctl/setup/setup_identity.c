@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/mount_entries.h"
 #include "cli/node_files.h"
 #include "common/config/setting.h"
 #include "common/fd_io.h"
@@ -153,7 +154,8 @@ static struct identity *load_same(const struct identity *identity,
     return NULL;
 }
 
-bool setup_identity_is_in(const struct identity *identity, const char *path)
+/* Whether the file has an identity of the same client of the same cluster. */
+static bool is_in(const struct identity *identity, const char *path)
 {
     struct identity *other = load_same(identity, path);
     bool is_same = other != NULL;
@@ -172,7 +174,7 @@ int setup_identity_choose_path(const struct identity *identity,
     struct stat unused;
 
     assert(identity_role(identity)->kind != ROLE_NODE);
-    if (lstat(path, &unused) == 0 && !setup_identity_is_in(identity, path)) {
+    if (lstat(path, &unused) == 0 && !is_in(identity, path)) {
         errmsg_set(msg,
                    "%s exists, and has another identity or an expired one: "
                    "remove it if no mount needs it, or add a client with "
@@ -223,27 +225,16 @@ static int copy_secret(const char *from, const char *to)
     return rc;
 }
 
-static int note_key(const struct setting_input *input)
-{
-    *(bool *)input->target = true;
-    return 0;
-}
-
 /* An identity in that file takes precedence over the default one. */
 static bool is_set_in_conf(void)
 {
-    static const struct setting rows[] = {
-        SETTING_OTHER("identity", note_key, "FILE", NULL, NULL),
-    };
-    static const struct setting_table table =
-        SETTING_TABLE("client", SETTING_STYLE_MOUNT, rows);
-    static const struct config_format format = { .tables = { &table },
-                                                 .ignores_unknown = true };
-    bool is_set = false;
-    int rc = config_read(NODE_FILES_DIR "/client.conf", &format, &is_set,
-                         &(struct errmsg){ "" });
+    struct arena arena = { 0 };
+    const char *identity;
+    bool is_set =
+        mount_entries_read_conf(&arena, &identity) != 0 || identity != NULL;
 
-    return is_set || (rc != 0 && rc != -ENOENT);
+    arena_close(&arena);
+    return is_set;
 }
 
 int setup_identity_install(const struct identity *identity,
@@ -268,7 +259,6 @@ int setup_identity_install(const struct identity *identity,
     if (rc != 0) {
         errmsg_set(msg, "cannot install %s: %s", path, err_text(rc));
     }
-    *ret_is_default =
-        setup_identity_is_in(identity, DEFAULT_PATH) && !is_set_in_conf();
+    *ret_is_default = is_in(identity, DEFAULT_PATH) && !is_set_in_conf();
     return rc;
 }

@@ -21,9 +21,6 @@ const char *setup_identity_read_hosts(const char *path, struct arena *arena);
  */
 void setup_identity_protect(const char *path);
 
-/* Whether the file has an identity of the same client of the same cluster. */
-bool setup_identity_is_in(const struct identity *identity, const char *path);
-
 /* Choose the path at which to install the identity.
  * Errors, described in `msg`: -EEXIST another file has it */
 MUST_CHECK int setup_identity_choose_path(const struct identity *identity,

@@ -1,111 +1,60 @@
 #include "ctl/setup/setup_planned.h"
 
-#include <glob.h>
 #include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-#include "ctl/setup/setup_units.h"
+#include "cli/local_path.h"
+#include "cli/mount_entries.h"
+#include "common/config/mountpoint_line.h"
 
-struct search {
-    const struct client_config *config; /* borrowed */
-    const struct cluster_map *map;      /* borrowed */
-    struct arena *arena;                /* borrowed */
-    const char *found;
-};
-
-static void consider(struct search *search, const struct mntent *entry)
+bool setup_planned_is_exempt(const char *options)
 {
-    if (search->found == NULL &&
-        (strcmp(entry->mnt_type, "gabion") == 0 ||
-         strcmp(entry->mnt_type, "fuse.gabion") == 0) &&
-        hasmntopt(entry, "snapshot") == NULL &&
-        mount_overlap_has_source(search->config, search->map,
-                                 entry->mnt_fsname)) {
-        search->found = arena_strdup(search->arena, entry->mnt_dir);
-    }
+    char *list = strdup(options);
+    const struct mntent entry = { .mnt_opts = list };
+    bool is = list != NULL && (hasmntopt(&entry, "snapshot") != NULL ||
+                               hasmntopt(&entry, "nosharecache") != NULL);
+
+    free(list);
+    return is;
 }
 
-static void search_fstab(struct search *search)
+static bool is_mounted(const char *where, struct arena *arena)
 {
-    FILE *fstab = setmntent("/etc/fstab", "re");
-    const struct mntent *entry;
+    struct mountpoint_line line;
+    char *path;
+    FILE *table;
+    bool is = false;
 
-    if (fstab == NULL) {
-        return;
+    if (local_path_is_waiting(where)) {
+        return false;
     }
-    /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread uses it */
-    while ((entry = getmntent(fstab)) != NULL) {
-        consider(search, entry);
+    (void)access(arena_printf(arena, "%s/.", where), F_OK); /* an automount */
+    path = realpath(where, NULL);
+    table = path != NULL ? fopen(MOUNTPOINT_TABLE, "re") : NULL;
+    while (table != NULL && !is && mountpoint_read_line(table, &line)) {
+        is = mountpoint_is_gabion(&line) && strcmp(line.path, path) == 0;
     }
-    (void)endmntent(fstab);
-}
-
-/* If the line of a unit sets `key`, copy its value with %% as %. */
-static void read_setting(const char *line,
-                         const char *key,
-                         struct arena *arena,
-                         char **value)
-{
-    const char *rest = line + strspn(line, " \t");
-    size_t n = 0;
-
-    if (strncmp(rest, key, strlen(key)) != 0) {
-        return;
+    if (table != NULL) {
+        (void)fclose(table);
     }
-    rest += strlen(key) + strspn(rest + strlen(key), " \t");
-    if (*rest++ != '=') {
-        return;
-    }
-    *value = arena_alloc(arena, strlen(rest) + 1);
-    for (rest += strspn(rest, " \t"); *rest != '\0'; rest++) {
-        rest += rest[0] == '%' && rest[1] == '%';
-        (*value)[n++] = *rest;
-    }
-    while (n > 0 && strchr(" \t\r\n", (*value)[n - 1]) != NULL) {
-        n--;
-    }
-    (*value)[n] = '\0';
-}
-
-static void search_unit(struct search *search, const char *path)
-{
-    FILE *unit = fopen(path, "re");
-    char none[] = "";
-    struct mntent entry = {
-        .mnt_fsname = none, .mnt_dir = none, .mnt_type = none, .mnt_opts = none
-    };
-    char *line = NULL;
-    size_t capacity = 0;
-
-    if (unit == NULL) {
-        return;
-    }
-    while (getline(&line, &capacity, unit) > 0) {
-        read_setting(line, "What", search->arena, &entry.mnt_fsname);
-        read_setting(line, "Where", search->arena, &entry.mnt_dir);
-        read_setting(line, "Type", search->arena, &entry.mnt_type);
-        read_setting(line, "Options", search->arena, &entry.mnt_opts);
-    }
-    free(line);
-    (void)fclose(unit);
-    consider(search, &entry);
+    free(path);
+    return is;
 }
 
 const char *setup_planned_find(const struct client_config *config,
                                const struct cluster_map *map,
                                struct arena *arena)
 {
-    struct search search = { .config = config, .map = map, .arena = arena };
-    glob_t units = { 0 };
-
-    search_fstab(&search);
-    /* NOLINTNEXTLINE(concurrency-mt-unsafe): it expands no tilde */
-    (void)glob(SETUP_UNIT_DIR "*.mount", 0, NULL, &units);
-    for (size_t i = 0; i < units.gl_pathc; i++) {
-        search_unit(&search, units.gl_pathv[i]);
+    for (const struct mount_entry *entry = mount_entries_read(arena);
+         entry != NULL; entry = entry->next) {
+        if (!setup_planned_is_exempt(entry->options) &&
+            mount_overlap_has_source(config, map, entry->what) &&
+            !is_mounted(entry->where, arena)) {
+            return entry->where;
+        }
     }
-    globfree(&units);
-    return search.found;
+    return NULL;
 }

@@ -14,8 +14,10 @@
 
 #define HELPER "/sbin/mount.gabion"
 
-/* How the client begins an error that concerns this machine. */
-#define LOCAL_ERROR "cannot mount on "
+/* Parts of the client's errors that `stable_device` may cause: this machine has
+ * no loop device, or an overlapping mount lacks the option. */
+#define LOCAL_ERROR   "cannot mount on "
+#define SHARING_ERROR "the option 'stable_device' differs"
 
 /* Describe a failure by the text in the file. */
 static void read_error(int fd, struct errmsg *msg)
@@ -83,7 +85,7 @@ static int try_both(const char *source,
     struct arena arena = { 0 };
     const char *mountpoint = arena_printf(&arena, "%s/mnt", dir);
     const char *list = arena_printf(
-        &arena, "identity=%s/identity.pem,%s%ssoft,retry=0", dir,
+        &arena, "identity=%s/identity.pem,%s%sretry=0", dir,
         options != NULL ? options : "", options != NULL ? "," : "");
     int rc = mkdir(mountpoint, 0700) == 0 ? 0 : -errno;
 
@@ -94,7 +96,8 @@ static int try_both(const char *source,
                       arena_printf(&arena, "stable_device,%s", list), msg);
     }
     *ret_has_stable_device = rc == 0;
-    if (rc == -EIO && strstr(msg->text, LOCAL_ERROR) != NULL) {
+    if (rc == -EIO && (strstr(msg->text, LOCAL_ERROR) != NULL ||
+                       strstr(msg->text, SHARING_ERROR) != NULL)) {
         rc = try_once(source, mountpoint, list, msg);
     }
     (void)rmdir(mountpoint);

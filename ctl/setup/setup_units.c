@@ -16,7 +16,7 @@
 #include "ctl/util/program.h"
 
 #define UNIT_HEAD                             \
-    "# Written by 'gabion client setup'.\n"   \
+    SETUP_UNIT_MARK                           \
     "[Unit]\nDescription=Gabion filesystem\n" \
     "Documentation=man:mount.gabion(8)\n"
 #define UNIT_INSTALL "\n[Install]\nWantedBy=remote-fs.target\n"
@@ -98,9 +98,11 @@ int setup_units_check_free(const char *where, struct errmsg *msg)
             return -ENAMETOOLONG;
         }
         if (lstat(unit.path, &unused) == 0) {
-            errmsg_set(msg,
-                       "%s exists: disable, stop and remove that unit first",
-                       unit.path);
+            errmsg_set(
+                msg,
+                "%s exists: remove that unit first, as with gabion client "
+                "setup --undo",
+                unit.path);
             return -EEXIST;
         }
     }
@@ -125,20 +127,12 @@ static void print_field(const char *text, FILE *file)
     }
 }
 
-/* gabion-fstab-generator supplies the options that the units spell out. */
-static void print_line(const struct setup_entry *entry,
-                       const struct unit *original,
-                       FILE *file)
+static void print_line(const struct setup_entry *entry, FILE *file)
 {
     print_field(entry->what, file);
     (void)fputc(' ', file);
     print_field(entry->where, file);
-    if (original != NULL) {
-        (void)fputs(" none bind,_netdev,x-systemd.requires=", file);
-        print_field(original->name, file);
-    } else {
-        (void)fputs(" gabion _netdev", file);
-    }
+    (void)fputs(" gabion _netdev", file);
     print_field(entry->options, file);
     (void)fputs(" 0 0\n", file);
 }
@@ -160,29 +154,16 @@ static const char *escape(const char *text, struct arena *arena)
     return escaped;
 }
 
-/* A bind mount requires its original by name. Otherwise it would bind a local
- * directory if the original had no unit at the next boot. A program that
- * triggers an automount must not wait without end. */
+/* gabion-fstab-generator supplies the order and the time limit. */
 static const char *describe_mount(const struct setup_entry *entry,
-                                  const struct unit *original,
                                   struct arena *arena)
 {
-    bool is_at_boot = entry->form == SETUP_MOUNT;
-    const char *order = "";
-    const char *type = is_at_boot
-                           ? "Type=gabion\nTimeoutSec=infinity\n"
-                             "Options=_netdev,nofail,respawn,retry=infinity"
-                           : "Type=gabion\nOptions=_netdev,nofail,respawn";
-
-    if (original != NULL) {
-        order = arena_printf(arena, "Requires=%s\nAfter=%s\n", original->name,
-                             original->name);
-        type = "Type=none\nOptions=bind,_netdev,nofail";
-    }
-    return arena_printf(
-        arena, UNIT_HEAD "%s\n[Mount]\nWhat=%s\nWhere=%s\n%s%s\n%s", order,
-        escape(entry->what, arena), escape(entry->where, arena), type,
-        escape(entry->options, arena), is_at_boot ? UNIT_INSTALL : "");
+    return arena_printf(arena,
+                        UNIT_HEAD "\n[Mount]\nWhat=%s\nWhere=%s\nType=gabion\n"
+                                  "Options=_netdev,nofail%s\n%s",
+                        escape(entry->what, arena), escape(entry->where, arena),
+                        escape(entry->options, arena),
+                        entry->form == SETUP_MOUNT ? UNIT_INSTALL : "");
 }
 
 static int write_unit(const struct unit *unit,
@@ -227,7 +208,6 @@ static int activate(const struct unit *unit, struct errmsg *msg)
 }
 
 static int install_units(const struct setup_entry *entry,
-                         const struct unit *original,
                          FILE *file,
                          struct errmsg *msg)
 {
@@ -240,7 +220,7 @@ static int install_units(const struct setup_entry *entry,
 
     rc = rc != 0 ? rc : find_unit(entry->where, "automount", &automount);
     assert(rc == 0); /* see setup_units_check_free() */
-    rc = write_unit(&mount, describe_mount(entry, original, &arena), msg);
+    rc = write_unit(&mount, describe_mount(entry, &arena), msg);
     if (rc == 0 && is_automatic) {
         rc = write_unit(&automount,
                         arena_printf(&arena,
@@ -268,17 +248,9 @@ int setup_units_apply(const struct setup_entry *entry,
                       FILE *file,
                       struct errmsg *msg)
 {
-    struct unit unit = { .name = "" };
-    const struct unit *original = entry->original != NULL ? &unit : NULL;
-
-    if (original != NULL && find_unit(entry->original, "mount", &unit) != 0) {
-        errmsg_set(msg, "%s is too long for the name of a systemd unit",
-                   entry->original);
-        return -ENAMETOOLONG;
-    }
     if (entry->form != SETUP_FSTAB) {
-        return install_units(entry, original, file, msg);
+        return install_units(entry, file, msg);
     }
-    print_line(entry, original, file);
+    print_line(entry, file);
     return 0;
 }

@@ -3,18 +3,21 @@
 
 #include <stdio.h>
 
+#include "cli/mount_entries.h"
 #include "common/err.h"
 #include "ctl/setup/setup.h"
 
-#define SETUP_UNIT_DIR "/etc/systemd/system/"
+#define SETUP_UNIT_DIR MOUNT_ENTRIES_UNIT_DIR
+
+/* The first line of each unit that the command writes. */
+#define SETUP_UNIT_MARK "# Written by 'gabion client setup'.\n"
 
 /* The strings are borrowed, and have passed setup_units_check_text(). */
 struct setup_entry {
     enum setup_form form;
     const char *what;
-    const char *where;    /* canonical */
-    const char *options;  /* "" or ",a,b": beside those for booting */
-    const char *original; /* of a bind mount: the Gabion mount; or NULL */
+    const char *where;   /* canonical */
+    const char *options; /* "" or ",a,b": beside those for booting */
 };
 
 /* Check that systemd would take the text literally. `what` names it.

@@ -17,6 +17,7 @@ ctl_sources += files(
   'status_command.c',
   'status_disks.c',
   'status_durability.c',
+  'status_journals.c',
   'status_links.c',
   'status_nodes.c',
   'status_print.c',

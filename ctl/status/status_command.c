@@ -10,6 +10,7 @@
 #include "ctl/status/repair_wait.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_certificates.h"
+#include "ctl/status/status_journals.h"
 #include "ctl/status/top.h"
 
 #define STATS_TIMEOUT_MS 3000
@@ -24,6 +25,7 @@ static const char status_help[] =
     "about disks that are nearly full, writes that fail, clock skew, and\n"
     "certificates that expire within 30 days or cannot be renewed. Also show the\n"
     "estimate of gabion durability, and each class of disks if there are several.\n"
+    "Unsaved changes that this user's mounts have left on this machine come first.\n"
     "\n"
     "Health:\n"
     "  healthy   all data, metadata and keys have the redundancy that was chosen\n"
@@ -129,6 +131,14 @@ static int fail_unreachable(int rc, struct errmsg *msg)
     return -EHOSTUNREACH;
 }
 
+/* Journals wait mostly while the cluster is unreachable, so they come first. */
+static int check_status(struct tree_call *call, struct errmsg *msg)
+{
+    (void)msg;
+    status_journals_print(call->json ? stderr : stdout);
+    return 0;
+}
+
 static int run_status(const struct tree_call *call, struct errmsg *msg)
 {
     static const int exits[] = { [HEALTH_GOOD] = TREE_EXIT_SUCCESS,
@@ -159,7 +169,9 @@ const struct tree_group status_group = {
     .name = "status",
     .summary = "show the cluster's health",
     .help = status_help,
-    .command = { .options = { "verbose" }, .run = run_status },
+    .command = { .options = { "verbose" },
+                 .check = check_status,
+                 .run = run_status },
 };
 
 static int run_top(const struct tree_call *call, struct errmsg *msg)

@@ -217,11 +217,11 @@ static int run_du(const struct tree_call *call, struct errmsg *msg)
                                  .timeout_ms = USAGE_TIMEOUT_MS } };
     const char *depth_text = tree_call_option(call, "depth");
     Gabion__UsageReply *reply = NULL;
-    struct tree_path path = { .path = "/", .ino = FILESYSTEM_ROOT };
+    struct tree_path path = { 0 };
     Gabion__UsageRequest request =
         USAGE_REQUEST(.directory = &path.ino, .n_directory = 1);
     uint64_t depth = 0;
-    int rc = 0;
+    int rc;
 
     if (depth_text != NULL &&
         config_parse_uint(depth_text, 0, DEPTH_MAX, &depth) != 0) {
@@ -229,10 +229,9 @@ static int run_du(const struct tree_call *call, struct errmsg *msg)
                    DEPTH_MAX);
         return -EINVAL;
     }
-    if (call->operands[0] != NULL) {
-        rc = tree_path_resolve(call->rpc, call->map, call->operands[0], &path,
-                               msg);
-    }
+    rc =
+        (call->operands[0] != NULL ? tree_path_resolve : tree_path_find_listed)(
+            call->rpc, call->map, call->operands[0], &path, msg);
     if (rc != 0) {
         return rc;
     }

@@ -134,10 +134,13 @@ static int parse_subject(struct run *run, struct errmsg *msg)
 
 static int fetch(struct run *run, bool measures, struct errmsg *msg)
 {
+    int rc;
+
     gabion__list_quotas_reply__free_unpacked(run->list, NULL);
     run->list = NULL;
-    return usage_describe_error(
-        usage_client_list_quotas(&run->client, measures, &run->list), msg);
+    rc = usage_client_list_quotas(&run->client, measures, &run->list);
+    return tree_path_explain_refusal(run->call->rpc, run->call->map, "quotas",
+                                     usage_describe_error(rc, msg), msg);
 }
 
 static int store(struct run *run, uint32_t *ret_wait_ms, struct errmsg *msg)

@@ -146,10 +146,18 @@ static void print_notes(const struct listing *listing,
                   listing->is_removed ? "  (directory removed)" : "");
 }
 
+/* The shards' figures cover all snapshots, so clients do not get them. */
+static struct snapshot_space space_of(const struct listing *listing,
+                                      uint64_t number)
+{
+    return tree_path_is_client(listing->call->rpc)
+               ? (struct snapshot_space){ .is_known = false }
+               : snapshot_space_sum(&listing->sizes, number);
+}
+
 static void show(struct listing *listing, const Gabion__Snapshot *snapshot)
 {
-    struct snapshot_space space =
-        snapshot_space_sum(&listing->sizes, snapshot->number);
+    struct snapshot_space space = space_of(listing, snapshot->number);
     const char *path =
         listing->path[0] != '\0' ? listing->path : snapshot->path;
     FILE *file = listing->call->file;
@@ -209,7 +217,9 @@ static struct snapshot_space show_all(struct listing *listing)
 {
     Gabion__Snapshot **snapshots = listing->list->snapshot;
     struct errmsg why;
-    int rc = snapshot_space_read(listing->call, &listing->sizes, &why);
+    int rc = tree_path_is_client(listing->call->rpc)
+                 ? 0
+                 : snapshot_space_read(listing->call, &listing->sizes, &why);
 
     if (rc != 0) {
         (void)fprintf(stderr, "gabion: sizes are unknown: %s\n", why.text);
@@ -223,19 +233,17 @@ static struct snapshot_space show_all(struct listing *listing)
         }
         show(listing, snapshots[i]);
     }
-    return snapshot_space_sum(&listing->sizes, 0);
+    return space_of(listing, 0);
 }
 
 int snapshot_run_list(const struct tree_call *call, struct errmsg *msg)
 {
     const struct snapshot_client client = { .rpc = call->rpc,
                                             .map = call->map };
-    struct listing listing = { .call = call, .top.path = "/" };
+    struct listing listing = { .call = call };
     struct snapshot_space total = { .is_known = true };
-    int rc = call->operands[0] != NULL
-                 ? tree_path_find(call->rpc, call->map, call->operands[0],
-                                  &listing.top, msg)
-                 : 0;
+    int rc = tree_path_find_listed(call->rpc, call->map, call->operands[0],
+                                   &listing.top, msg);
 
     if (rc == 0) {
         rc = snapshot_client_list(&client, false, &listing.list, msg);

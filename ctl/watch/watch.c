@@ -128,19 +128,9 @@ static int print_event(void *context, const struct feed_event *event)
 static int find_path(struct watch *watch)
 {
     const struct tree_call *call = watch->call;
-    struct identity *identity = NULL;
-    int rc = call->identity != NULL
-                 ? identity_load_changed(call->identity, &watch->identity,
-                                         &identity, watch->msg)
-                 : 0;
 
-    if (rc == 0) {
-        rc = tree_path_find_as(
-            identity != NULL ? identity_role(identity) : NULL, call->rpc,
-            call->map, call->operands[0], &watch->path, watch->msg);
-    }
-    identity_unref(identity);
-    return rc;
+    return tree_path_find(call->rpc, call->map, call->operands[0], &watch->path,
+                          watch->msg);
 }
 
 static int open_cursor(struct watch *watch)

@@ -78,9 +78,6 @@ int echo_new(struct ops_context *ops, bool is_enabled, struct echo **ret_echo)
     if (getrandom(&tree->salt, sizeof tree->salt, GRND_NONBLOCK) < 0) {
         tree->salt = mix64((uint64_t)clock_boot_ns());
     }
-    if (is_enabled) {
-        fs_known_index_names(ops->client);
-    }
     echo_reply_init(ops);
     *ret_echo = echo;
     return 0;
@@ -126,11 +123,9 @@ static void record(struct echo *echo)
 {
     struct arena arena = { 0 };
 
-    if (echo->ops->ledger != NULL) {
-        ledger_put(echo->ops->ledger, LEDGER_KEY(LEDGER_ECHO, 0, 0),
-                   &echo_save(echo, &arena)->base);
-        arena_close(&arena);
-    }
+    ledger_put(echo->ops->ledger, LEDGER_KEY(LEDGER_ECHO, 0, 0),
+               &echo_save(echo, &arena)->base);
+    arena_close(&arena);
 }
 
 void echo_load(struct echo *echo, const Gabion__SavedEcho *saved)

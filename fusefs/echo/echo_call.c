@@ -109,9 +109,18 @@ static int copy_mount_as_user(char *path)
                                                          : -EPERM;
 }
 
+static int receive_top(void)
+{
+    struct companion_message message;
+
+    return companion_receive(STDIN_FILENO, 0, &message) && message.n_fds == 1
+               ? message.fds[0]
+               : -EBADF;
+}
+
 static int attach(struct caller *caller, struct echo_call *call)
 {
-    int copy = copy_mount(call->path);
+    int copy = call->path[0] != '\0' ? copy_mount(call->path) : receive_top();
     struct statx root;
     int rc;
 

@@ -23,7 +23,9 @@ enum {
 
 enum echo_verb {
     /* Open `path` as the root, if it is on `device`, and send it a request.
-     * Returns 1 if that is a private copy of the mount. */
+     * Without a path, the root is a top of fusefs/system/subtree.h, which
+     * follows in a companion_message. Returns 1 if that is a private copy of
+     * the mount. */
     ECHO_ATTACH,
     ECHO_RELEASE, /* close all slots from the first of `slots` on */
     ECHO_SHRINK,  /* remount the root without any change */
@@ -42,6 +44,7 @@ struct echo_call {
     enum echo_verb verb;
     unsigned events;
     dev_t device;
+    int top; /* only in the client: that descriptor */
     int slots[2];
     char names[2][NAME_MAX + 1];
     char path[PATH_MAX]; /* the message ends with its terminator */

@@ -83,7 +83,11 @@ static int exchange(struct echo_process *process, const struct echo_call *call)
     size_t size = offsetof(struct echo_call, path) + strlen(call->path) + 1;
     int result;
 
-    if (send(process->socket, call, size, MSG_NOSIGNAL) < 0) {
+    if (send(process->socket, call, size, MSG_NOSIGNAL) < 0 ||
+        (call->verb == ECHO_ATTACH && call->path[0] == '\0' &&
+         companion_send(process->socket,
+                        &(struct companion_message){ .fds = { call->top },
+                                                     .n_fds = 1 }) != 0)) {
         return -EPIPE;
     }
     while (poll(&polled, 1, POLL_MS) <= 0) {

@@ -6,9 +6,11 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
 #include "common/mix64.h"
 #include "fusefs/system/mountpoint.h"
+#include "fusefs/system/subtree.h"
 
 /* Names of different ages can form a cycle. */
 #define DEPTH_MAX 4096u
@@ -71,8 +73,15 @@ int echo_tree_attach(struct echo_tree *tree)
     if (!echo_tree_is_mounted(tree)) {
         return -ENOENT;
     }
-    (void)snprintf(call.path, sizeof call.path, "%s", tree->mount.path);
-    rc = echo_process_call(&tree->process, &call, &no_names);
+    if (strcmp(tree->mount.root, "/") == 0) {
+        (void)snprintf(call.path, sizeof call.path, "%s", tree->mount.path);
+        rc = echo_process_call(&tree->process, &call, &no_names);
+    } else if ((rc = call.top =
+                    subtree_reopen(fuse_session_fd(tree->ops->session),
+                                   &tree->mount, "")) >= 0) {
+        rc = echo_process_call(&tree->process, &call, &no_names);
+        (void)close(call.top);
+    }
     if (rc < 0) {
         release_from(tree, 0);
         return rc == -EXDEV ? -ENOENT : rc;

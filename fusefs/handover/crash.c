@@ -96,7 +96,9 @@ static void fail_request(const struct mount *mount,
                          const struct fuse_in_header *header,
                          int rc)
 {
-    channel_reply(device_of(mount), header->unique, rc);
+    /* After EIO, the kernel would detach the mounts below a name. */
+    channel_reply(device_of(mount), header->unique,
+                  header->opcode == FUSE_LOOKUP && rc == -EIO ? -ENOMEM : rc);
     if (!is_release(header)) {
         intake_erase(mount->ledger, header->unique);
     }

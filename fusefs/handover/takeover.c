@@ -38,18 +38,15 @@ int takeover_prepare(struct mount *mount)
         mount->saved = succession_read(succession->fds[SUCCESSION_STATE],
                                        &gabion__saved_mount__descriptor,
                                        &mount->inherited);
-    } else if (mount->options->respawn) {
-        rc = succession_new_file(succession, SUCCESSION_LEDGER);
-        if (rc == -EFBIG) {
-            log_warn(
-                "respawn has no effect, because its shared memory would "
-                "exceed the limit on the size of files; raise 'ulimit -f'");
-            rc = 0;
-        }
     }
-    if (rc == 0 && mount->ledger == NULL &&
-        succession->fds[SUCCESSION_LEDGER] >= 0) {
+    if (rc == 0 && succession->fds[SUCCESSION_LEDGER] < 0) {
+        rc = succession_new_file(succession, SUCCESSION_LEDGER);
+    }
+    if (rc == 0 && mount->ledger == NULL) {
         rc = ledger_create(succession->fds[SUCCESSION_LEDGER], &mount->ledger);
+    }
+    if (rc == 0) {
+        mount_journal_require(mount);
     }
     crash_count_faults(mount->ledger);
     return rc;
@@ -219,6 +216,10 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
     record_command(mount, saved->upgrade->unique);
     (void)pthread_mutex_lock(&mount->lock); /* a signal must now unmount */
     await_next_step(mount);
+    /* The old process does not know a parent that this one has started. */
+    if (respawn_announce(succession, getpid()) != 0) {
+        log_warn("cannot notify the parent process");
+    }
     resume(mount, saved);
     (void)pthread_mutex_unlock(&mount->lock);
     if (daemon_write_pid(mount->daemon, mount->options->pid_file, msg) != 0) {
@@ -236,6 +237,23 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
 }
 
 /* -------------------------------------------------------------------- crash */
+
+static void send_recovered(struct saver *saver)
+{
+    struct errmsg unused;
+    uint64_t ticket;
+    int rc = saver_request(saver, SAVE_DUE, &ticket);
+
+    if (rc == 0) {
+        rc = saver_await(saver, SAVE_DUE, ticket, clock_mono_ms() + SEND_MS,
+                         &unused);
+    }
+    if (rc != 0) {
+        log_warn(
+            "some changes from before the crash are still pending error=\"%s\"",
+            err_text(rc));
+    }
+}
 
 static void take_from_crashed(struct mount *mount, struct errmsg *msg)
 {
@@ -263,9 +281,7 @@ static void take_from_crashed(struct mount *mount, struct errmsg *msg)
     (void)pthread_mutex_lock(&mount->lock);
     resume(mount, saved);
     (void)pthread_mutex_unlock(&mount->lock);
-    ops_set_deadline(clock_mono_ms() + SEND_MS);
-    fs_send_recovered(client);
-    ops_set_deadline(0);
+    send_recovered(&mount->ops.saver);
     crash_note_recovered(mount);
     log_warn("serving again after a crash mountpoint=%s unsaved_files=%zu "
              "deferred_ops=%zu handles=%zu repeated_calls=%zu",

@@ -13,7 +13,6 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -23,8 +22,12 @@
 #include "common/thread/backoff.h"
 #include "fusefs/mount/mount_impl.h"
 #include "fusefs/ops/intake.h"
+#include "fusefs/ops/upgrade_request.h"
+#include "fusefs/options/changes.h"
 #include "fusefs/process/guard.h"
 #include "fusefs/process/respawn.h"
+
+#include "client/api/fs_journal.h"
 
 /* A request in progress may need one that the pause holds back. So a pause that
  * does not become quiet ends, and the next one lasts twice as long. */
@@ -41,7 +44,7 @@
 
 struct upgrade {
     struct mount *mount;    /* borrowed */
-    struct succession next; /* owns its ledger, peer and state */
+    struct succession next; /* owns the descriptors that differ */
     int socket;             /* to the new process; -1: none */
     pid_t pid;              /* of that process; 0: none */
     int64_t paused_ms;      /* when the last pause began; clock_boot_ms() */
@@ -106,23 +109,35 @@ static int begin_state(struct upgrade *upgrade)
     return rc;
 }
 
+/* Give the successor an origin with the changes of options too. The parent
+ * keeps that for those after a crash. */
+static int change_origin(struct upgrade *upgrade, pid_t caller, int changes_fd)
+{
+    struct succession *next = &upgrade->next;
+    Gabion__MountOrigin origin = *next->origin;
+    struct arena arena = { 0 };
+    const char *changes = changes_read(caller, changes_fd, &arena);
+    int rc =
+        changes != NULL ? succession_new_file(next, SUCCESSION_ORIGIN) : -EPERM;
+
+    if (rc == 0) {
+        origin.changed_options =
+            arena_printf(&arena, "%s%s", origin.changed_options, changes);
+        rc = succession_write(next->fds[SUCCESSION_ORIGIN], &origin.base);
+    }
+    arena_close(&arena);
+    errmsg_set(&upgrade->why, "cannot take the new options: %s",
+               rc == -EPERM ? "the client is in another mount namespace"
+                            : err_text(rc));
+    return rc;
+}
+
 static int start_program(struct upgrade *upgrade)
 {
     struct mount *mount = upgrade->mount;
     struct succession *next = &upgrade->next;
-    int rc = 0;
+    int rc = succession_new_file(next, SUCCESSION_LEDGER);
 
-    if (mount->options->foreground && next->fds[SUCCESSION_PARENT] < 0) {
-        (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
-        rc = succession_new_socket(next, SUCCESSION_PARENT,
-                                   &mount->waiter_socket);
-        mount->succession->fds[SUCCESSION_PARENT] =
-            next->fds[SUCCESSION_PARENT];
-    }
-    next->fds[SUCCESSION_LEDGER] = -1;
-    if (rc == 0 && mount->ledger != NULL) {
-        rc = succession_new_file(next, SUCCESSION_LEDGER);
-    }
     rc = rc != 0 ? rc : begin_state(upgrade);
     rc = rc != 0
              ? rc
@@ -237,6 +252,7 @@ static int commit(struct upgrade *upgrade)
     struct errmsg text;
 
     fs_abandon(mount->ops.client);
+    (void)ledger_end_journal(mount->ledger); /* it has no change (H3) */
     guard_stop(mount->guard);
     metrics_http_stop(mount->metrics);
     if (run_next_step(upgrade) != 0) {
@@ -246,9 +262,6 @@ static int commit(struct upgrade *upgrade)
     }
     if (mount->is_stopping) {
         (void)kill(upgrade->pid, SIGTERM);
-    }
-    if (mount->waiter_socket >= 0) {
-        respawn_become_waiter(mount->waiter_socket, upgrade->pid);
     }
     _exit(0);
 }
@@ -270,21 +283,27 @@ static void roll_back(struct upgrade *upgrade)
     if (upgrade->socket >= 0) {
         (void)close(upgrade->socket);
     }
-    succession_close_fd(&upgrade->next, SUCCESSION_LEDGER);
-    succession_close_fd(&upgrade->next, SUCCESSION_STATE);
+    for (enum succession_fd i = 0; i < SUCCESSION_N_FDS; i++) {
+        if (upgrade->next.fds[i] != upgrade->mount->succession->fds[i]) {
+            succession_close_fd(&upgrade->next, i);
+        }
+    }
 }
 
-void upgrade_serve(void *context, fuse_req_t req)
+void upgrade_serve(void *context, fuse_req_t req, int changes_fd)
 {
     struct mount *mount = context;
     struct upgrade upgrade = { .mount = mount,
                                .socket = -1,
-                               .why = { "another upgrade is in progress" } };
+                               .why = { UPGRADE_REPLY_BUSY } };
     struct errmsg text;
 
     if (!atomic_exchange(&mount->is_upgrading, true)) {
         upgrade.next = *mount->succession;
-        if (start_program(&upgrade) == 0 && pause_and_save(&upgrade) == 0 &&
+        upgrade.next.journal_lock = -1;
+        if ((changes_fd < 0 || change_origin(&upgrade, fuse_req_ctx(req)->pid,
+                                             changes_fd) == 0) &&
+            start_program(&upgrade) == 0 && pause_and_save(&upgrade) == 0 &&
             run_next_step(&upgrade) == 0 && commit(&upgrade) == 0) {
             hand_over(&upgrade, req);
         }

@@ -4,10 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/sysmacros.h>
 #include <sys/xattr.h>
 
-#include "common/array.h"
+#include "fusefs/handover/upgrade_fstab.h"
 #include "fusefs/ops/upgrade_request.h"
 #include "fusefs/process/daemon.h"
 #include "fusefs/system/mountpoint.h"
@@ -30,10 +29,12 @@ static bool upgrade(const char *path, bool is_named)
                    complain(path,
                             "only the user who has mounted it can upgrade it");
         }
-        return complain(path, errno == EOPNOTSUPP || errno == ENODATA
-                                  ? "its client is older than 0.4.0; unmount "
-                                    "it and mount it again"
-                                  : err_text(errno));
+        return complain(path,
+                        errno == EOPNOTSUPP || errno == ENODATA
+                            ? "its client is too old to be upgraded here; name "
+                              "the mount point of its root, or "
+                              "unmount it and mount it again"
+                            : err_text(errno));
     }
     if (strncmp(reply, UPGRADE_REPLY_SUCCESS, strlen(UPGRADE_REPLY_SUCCESS)) !=
         0) {
@@ -41,11 +42,6 @@ static bool upgrade(const char *path, bool is_named)
     }
     (void)printf("%s: %s\n", path, reply);
     return true;
-}
-
-static bool is_upgradable(const struct mountpoint_line *mount)
-{
-    return mountpoint_is_gabion(mount) && strcmp(mount->root, "/") == 0;
 }
 
 static bool upgrade_named(const char *given)
@@ -57,39 +53,48 @@ static bool upgrade_named(const char *given)
     if (path == NULL) {
         return complain(given, err_text(errno));
     }
-    is_mount = mountpoint_find(path, &mount) == 0 && is_upgradable(&mount);
+    is_mount =
+        mountpoint_find(path, &mount) == 0 && mountpoint_is_gabion(&mount);
     free(path);
     return is_mount
                ? upgrade(given, true)
                : complain(given, "not the mount point of a Gabion filesystem");
 }
 
+/* The mount through which to upgrade the filesystem of `like`, or NULL. A
+ * client of 0.6.0 takes the request only at its root. */
+static const struct mountpoint_line *choose(const struct mountpoint_line *lines,
+                                            size_t n,
+                                            const struct mountpoint_line *like)
+{
+    const struct mountpoint_line *chosen = NULL;
+
+    for (size_t i = 0; i < n; i++) {
+        if (mountpoint_is_same_filesystem(&lines[i], like) &&
+            (chosen == NULL || (strcmp(chosen->root, "/") != 0 &&
+                                strcmp(lines[i].root, "/") == 0)) &&
+            mountpoint_is_reachable(&lines[i])) {
+            chosen = &lines[i];
+        }
+    }
+    return chosen;
+}
+
 /* A filesystem with several mount points is upgraded once. */
 static bool upgrade_all(void)
 {
-    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
-    struct mountpoint_line mount;
-    dev_t *done = NULL;
-    size_t n_done = 0;
-    bool ok = true;
+    struct mountpoint_line *lines;
+    size_t n;
+    int rc = mountpoint_list(NULL, &lines, &n);
+    bool ok = rc == 0 || complain(MOUNTPOINT_TABLE, err_text(rc));
 
-    if (file == NULL) {
-        return complain(MOUNTPOINT_TABLE, err_text(errno));
-    }
-    while (mountpoint_read_line(file, &mount)) {
-        bool is_due =
-            is_upgradable(&mount) && mountpoint_locate(&mount) != -ENOENT;
-
-        for (size_t i = 0; is_due && i < n_done; i++) {
-            is_due = done[i] != makedev(mount.device_major, mount.device_minor);
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        if (choose(lines, n, &lines[i]) == &lines[i]) {
+            ok = upgrade(lines[i].path, false) && ok;
         }
-        if (is_due && ARRAY_GROW(&done, n_done) == 0) {
-            done[n_done++] = makedev(mount.device_major, mount.device_minor);
-        }
-        ok = (!is_due || upgrade(mount.path, false)) && ok;
     }
-    free(done);
-    (void)fclose(file);
+    free(lines);
+    upgrade_fstab_check("/etc/fstab", stderr);
     return ok;
 }
 

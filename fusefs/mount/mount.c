@@ -11,6 +11,7 @@
 #include "common/metrics.h"
 #include "common/metrics_http.h"
 #include "fusefs/mount/mount_impl.h"
+#include "fusefs/system/bdi.h"
 #include "fusefs/system/fuseblk.h"
 
 /* A worker serves one request and may wait for the cluster. There must always
@@ -101,23 +102,30 @@ static int begin(struct mount *mount, struct errmsg *msg)
     }
     rc = takeover_prepare(mount);
     if (rc != 0) {
-        errmsg_set(msg, "cannot map the shared memory for 'respawn': %s",
-                   err_text(rc));
+        errmsg_set(msg, "cannot create the shared memory of the mount: %s",
+                   rc == -EFBIG ? "it counts as a file, so 'ulimit -f' must "
+                                  "allow 1 GiB"
+                                : err_text(rc));
         return rc;
     }
     mount_capture_fuse_log();
+    mount_share_init(mount);
     rc = mount_connect(mount, msg);
-    if (rc != 0) {
+    if (rc == 0) {
+        mount_journal_begin(mount);
+    }
+    if (rc != 0 || mount->share.has_joined) {
         return rc;
     }
+    saver_init(&mount->ops.saver, mount->ops.client, mount->ledger);
     rc = echo_new(&mount->ops, mount_has_inotify(mount), &mount->echo);
     if (rc != 0) {
         errmsg_set(msg, "out of memory");
         return rc;
     }
     if (mount->options->stable_device) {
-        fs_describe_origin(mount->ops.client, mount->succession->origin);
-        fs_snapshot_keep_ids(mount->ops.client, mount_stable_number(mount));
+        mount_device_choose(mount);
+        fs_snapshot_keep_ids(mount->ops.client, mount->stable_number);
     }
     return mount->succession->is_successor ? takeover_run(mount, msg)
                                            : mount_attach(mount, msg);
@@ -132,7 +140,7 @@ static int start(struct mount *mount, struct errmsg *msg)
         return rc;
     }
     rc = begin(mount, msg);
-    if (rc != 0) {
+    if (rc != 0 || mount->share.has_joined) {
         mount_signals_stop(mount);
     }
     return rc;
@@ -141,8 +149,10 @@ static int start(struct mount *mount, struct errmsg *msg)
 /* After an error, threads of the client may still use the ledger. */
 static int disconnect(struct mount *mount)
 {
-    int rc = fs_finish(mount->ops.client);
+    int rc;
 
+    saver_stop(&mount->ops.saver);
+    rc = fs_finish(mount->ops.client);
     mount_monitor_stop(mount);
     if (rc == 0) {
         fs_free(mount->ops.client);
@@ -169,7 +179,8 @@ int mount_run(const struct options *options,
     struct mount mount = { .options = options,
                            .mountpoint = succession->origin->mountpoint,
                            .succession = succession,
-                           .waiter_socket = -1,
+                           .share.lock_fd = -1,
+                           .bdi_fd = -1,
                            .version = version,
                            .daemon = daemon,
                            .lock = PTHREAD_MUTEX_INITIALIZER };
@@ -183,15 +194,28 @@ int mount_run(const struct options *options,
     if (rc != 0) {
         return fail(&mount, &msg);
     }
+    if (mount.share.has_joined) {
+        (void)disconnect(&mount);
+        mount_share_stay(&mount);
+        return 0;
+    }
     if (succession->is_successor) {
+        mount.bdi_fd = bdi_open(mount_device(&mount));
+        mount_share_notice_writers(&mount);
         mount_monitor_attach(&mount);
+        mount_sync_start(&mount, NULL);
     }
     watch_sleep(&mount);
     start_metrics(&mount);
-    echo_start(mount.echo, &mount.own);
+    if (!mount.share.is_pending) {
+        echo_start(mount.echo, &mount.own);
+    }
     rc = serve(&mount);
     mount_signals_stop(&mount);
     stop_metrics(&mount);
+    if (mount_subtree_end(&mount, &msg) != 0) {
+        return fail(&mount, &msg);
+    }
     if (mount.has_missed_init) {
         mountpoint_explain_used(mount.mountpoint, &msg);
         return fail(&mount, &msg);
@@ -203,7 +227,7 @@ int mount_run(const struct options *options,
     }
     rc = disconnect(&mount) != 0 || rc != 0;
     if (options->stable_device) {
-        fuseblk_remove(mount_stable_number(&mount));
+        fuseblk_remove(mount.stable_number);
     }
     log_info("unmounted mountpoint=%s", mount.mountpoint);
     return rc;

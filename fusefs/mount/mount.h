@@ -15,3 +15,7 @@ int mount_run(const struct options *options,
               struct succession *succession,
               const char *version,
               struct daemon *daemon);
+
+/* Whether the mount point shows the source already, as a bind mount. `mount -a`
+ * cannot tell that from the mount table, so it repeats the command. */
+bool mount_is_in_place(const struct options *options);

@@ -2,6 +2,7 @@
  * it again. */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/mount.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,11 +19,12 @@
 #include "fusefs/ops/writebacks.h"
 #include "fusefs/process/auto_unmount.h"
 #include "fusefs/process/guard.h"
+#include "fusefs/system/bdi.h"
 #include "fusefs/system/fuseblk.h"
 #include "fusefs/system/netdev.h"
+#include "fusefs/system/seal.h"
 
 #include "client/api/fs_outage.h"
-#include "client/api/mount_overlap.h"
 
 /* The mount does not wait longer for the attributes of its root. */
 #define LEARN_MS 1000
@@ -144,6 +146,7 @@ static int mount_session(struct mount *mount)
 {
     int heard = memfd_create("complaint", MFD_CLOEXEC);
     int saved = heard >= 0 ? fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 3) : -1;
+    int sealed = seal_lift(mount->mountpoint);
     int rc;
 
     if (saved >= 0) {
@@ -154,6 +157,7 @@ static int mount_session(struct mount *mount)
         (void)dup2(saved, STDERR_FILENO);
         (void)close(saved);
     }
+    seal_restore(sealed);
     if (rc != 0 && complaint.text[0] == '\0' && heard >= 0) {
         read_complaint(heard);
     }
@@ -170,7 +174,11 @@ static int mount_as(struct mount *mount, const struct fuseblk *blk)
 
     complaint.text[0] = '\0';
     rc = mount_new_session(mount, blk);
-    rc = rc != 0 ? rc : mount_session(mount);
+    if (rc == 0) {
+        rc = mount_subtree_is_needed(mount)
+                 ? mount_subtree_create(mount, blk, &complaint)
+                 : mount_session(mount);
+    }
     if (rc != 0 && mount->ops.session != NULL) {
         fuse_session_destroy(mount->ops.session);
         mount->ops.session = NULL;
@@ -178,24 +186,24 @@ static int mount_as(struct mount *mount, const struct fuseblk *blk)
     return rc;
 }
 
-/* Detach a mount whose client has died. This is left to the last moment,
- * because programs can then write to the directory below it. */
-static int remove_dead(const char *mountpoint)
+/* Detach a mount whose client has died, and its cover. This is left to the last
+ * moment, because programs can then write to the directory below it. */
+int mount_remove_dead(const char *mountpoint)
 {
-    if (!mountpoint_is_dead(mountpoint)) {
-        return 0;
+    while (mountpoint_is_dead(mountpoint)) {
+        log_info("replacing a dead mount mountpoint=%s", mountpoint);
+        if (!mountpoint_detach(mountpoint) && mountpoint_is_dead(mountpoint)) {
+            errmsg_set(&complaint,
+                       "it has a dead mount; remove that with 'umount -l'");
+            return -EBUSY;
+        }
     }
-    log_info("replacing a dead mount mountpoint=%s", mountpoint);
-    if (mountpoint_detach(mountpoint) || !mountpoint_is_dead(mountpoint)) {
-        return 0;
-    }
-    errmsg_set(&complaint, "it has a dead mount; remove that with 'umount -l'");
-    return -EBUSY;
+    return 0;
 }
 
 static void warn_no_sync(const struct mount *mount, const struct errmsg *why)
 {
-    log_warn("sync and syncfs will not save this mount, use fsync or umount "
+    log_warn("syncfs will report no errors of this mount "
              "mountpoint=%s reason=\"%s\"",
              mount->mountpoint, why->text);
 }
@@ -211,7 +219,8 @@ static bool prepare_fuseblk(const struct mount *mount, struct fuseblk *blk)
         options->syncfs == OPTION_YES ? fuseblk_is_needed(&is_needed, &why) : 0;
 
     if (rc == 0 && is_needed) {
-        rc = fuseblk_init(blk, 0, options->source, options->subdir, &why);
+        rc = fuseblk_init(blk, 0, options->source, mount_subtree_top(mount),
+                          &why);
     }
     if (rc != 0) {
         warn_no_sync(mount, &why);
@@ -224,7 +233,9 @@ static int replace_mount(struct mount *mount)
 {
     struct fuseblk blk;
     bool is_blk = prepare_fuseblk(mount, &blk);
-    int rc = remove_dead(mount->mountpoint);
+    int rc = mount_subtree_is_needed(mount)
+                 ? 0
+                 : mount_remove_dead(mount->mountpoint);
 
     if (is_blk) {
         if (rc == 0 && mount_as(mount, &blk) != 0) {
@@ -235,23 +246,17 @@ static int replace_mount(struct mount *mount)
     return rc != 0 || mount->ops.session != NULL ? rc : mount_as(mount, NULL);
 }
 
-unsigned mount_stable_number(const struct mount *mount)
-{
-    return fuseblk_stable_number(mount->succession->origin->cluster,
-                                 mount->mountpoint);
-}
-
 /* There is no fallback, because another device would invalidate the handles of
  * all NFS clients. A dead mount must go first, since it has the device. */
 static int replace_on_stable_device(struct mount *mount)
 {
     const struct options *options = mount->options;
     struct fuseblk blk;
-    int rc = remove_dead(mount->mountpoint);
+    int rc = mount_remove_dead(mount->mountpoint);
 
     if (rc == 0) {
-        rc = fuseblk_init(&blk, mount_stable_number(mount), options->source,
-                          options->subdir, &complaint);
+        rc = fuseblk_init(&blk, mount->stable_number, options->source,
+                          mount_subtree_top(mount), &complaint);
     }
     if (rc == 0) {
         rc = mount_as(mount, &blk);
@@ -270,69 +275,40 @@ static int replace_on_stable_device(struct mount *mount)
 
 void mount_start_guard(struct mount *mount)
 {
-    int parent_fd =
-        mount->ledger != NULL ? mount->succession->fds[SUCCESSION_PARENT] : -1;
+    const int *fds = mount->succession->fds;
     int rc =
-        guard_start(&mount->own, mount->succession->fds[SUCCESSION_DEVICE],
-                    parent_fd, fs_session_fd(mount->ops.client), &mount->guard);
+        guard_start(&mount->own, fds[SUCCESSION_DEVICE], fds[SUCCESSION_PARENT],
+                    fs_session_fd(mount->ops.client), &mount->guard);
 
     if (rc != 0) {
         log_warn("cannot start " GUARD_NAME " error=\"%s\"", err_text(rc));
     }
 }
 
-/* Each mount has a device number of its own. A script that mounts one directory
- * twice does so on purpose, and may take any output for an error. */
-static void warn_of_overlap(struct mount *mount)
+bool mount_hides_files(const struct mount *mount)
 {
-    struct mount_overlap other;
-
-    if (!fs_find_overlap(mount->ops.client, mount->mountpoint, &other)) {
-        return;
-    }
-    mount->late_warning = arena_printf(
-        &mount->succession->arena,
-        "%s shows the same files, and cp or mv between the two mounts can "
-        "destroy a file; replace the mount on %s by 'mount -o _netdev --bind "
-        "%s%s %s'",
-        other.path, other.is_outer ? mount->mountpoint : other.path,
-        other.is_outer ? other.path : mount->mountpoint, other.rest,
-        other.is_outer ? mount->mountpoint : other.path);
-    if (other.rest[0] != '\0' || isatty(STDERR_FILENO)) {
-        log_warn("%s", mount->late_warning);
-        mount->late_warning = NULL;
-    }
+    return !mount->options->nonempty &&
+           mountpoint_has_entries(mount->mountpoint);
 }
 
-static int mount_on_directory(struct mount *mount)
+void mount_note_attached(struct mount *mount, bool hides_files)
 {
-    bool hides_files =
-        !mount->options->nonempty && mountpoint_has_entries(mount->mountpoint);
-    int rc = mount->options->stable_device ? replace_on_stable_device(mount)
-                                           : replace_mount(mount);
+    struct mountpoint_line found;
+    int rc;
 
-    if (rc != 0) {
-        return rc;
-    }
     if (hides_files) {
         log_warn("the mount point is not empty, and its local files are hidden "
                  "until the unmount mountpoint=%s",
                  mount->mountpoint);
     }
-    mount->succession->fds[SUCCESSION_DEVICE] =
-        fuse_session_fd(mount->ops.session);
-    if (mountpoint_find(mount->mountpoint, &mount->own) != 0 ||
-        !mountpoint_is_gabion(&mount->own)) {
-        mount->own.id = 0;
+    if (mountpoint_find(mount->mountpoint, &found) == 0 &&
+        mountpoint_is_gabion(&found)) {
+        found.is_shared = mount->share.is_shared;
+        mount->own = found;
+    } else {
         log_warn("mount not found in /proc/self/mountinfo, it will not be "
                  "unmounted on a signal mountpoint=%s",
                  mount->mountpoint);
-    }
-    /* The kernel would refuse the echo on a read-only filesystem. */
-    mount->succession->origin->refuses_changes =
-        mount_is_read_only(mount) && mount_has_inotify(mount);
-    if (mount->succession->origin->refuses_changes && mount->own.id != 0) {
-        mountpoint_set_read_only(mount->mountpoint);
     }
     rc = netdev_mark(mount->mountpoint);
     if (rc != 0) {
@@ -340,8 +316,38 @@ static int mount_on_directory(struct mount *mount)
                  "network before this mount error=\"%s\"",
                  err_text(rc));
     }
+}
+
+static int mount_on_directory(struct mount *mount)
+{
+    bool hides_files = mount_hides_files(mount);
+    int rc = mount->options->stable_device ? replace_on_stable_device(mount)
+                                           : replace_mount(mount);
+
+    /* The kernel would refuse the echo on a read-only filesystem. That of a
+     * pending mount is writable for those that may join it. */
+    mount->succession->origin->refuses_changes =
+        mount_has_inotify(mount) &&
+        (mount->share.is_pending ? fs_is_read_only(mount->ops.client)
+                                 : mount_is_read_only(mount));
+    if (rc != 0 || mount->share.is_pending) {
+        return rc;
+    }
+    mount->succession->fds[SUCCESSION_DEVICE] =
+        fuse_session_fd(mount->ops.session);
+    mount_note_attached(mount, hides_files);
+    if (mount->options->nosymfollow) { /* libfuse does not know it */
+        rc = mountpoint_restrict(mount->mountpoint, MOUNT_ATTR_NOSYMFOLLOW);
+    }
+    if (rc != 0) {
+        errmsg_set(&complaint, "nosymfollow needs root, and Linux 5.14");
+        (void)mountpoint_detach(mount->mountpoint);
+        return rc;
+    }
+    if (mount->succession->origin->refuses_changes && mount->own.id != 0) {
+        (void)mountpoint_restrict(mount->mountpoint, MOUNT_ATTR_RDONLY);
+    }
     auto_unmount_watch(&mount->own);
-    warn_of_overlap(mount);
     return 0;
 }
 
@@ -360,7 +366,7 @@ int mount_attach(struct mount *mount, struct errmsg *msg)
     rc = mount->succession->origin->is_by_descriptor
              ? mount_new_session(mount, NULL)
              : mount_on_directory(mount);
-    mount->is_attached = rc == 0;
+    mount->is_attached = rc == 0 && !mount->share.is_pending;
     rc = rc != 0 ? rc : mount_open_channel(mount);
     rc = rc != 0 ? rc : ops_attach_cache(&mount->ops, mount_device(mount));
     (void)pthread_mutex_unlock(&mount->lock);
@@ -373,21 +379,43 @@ int mount_attach(struct mount *mount, struct errmsg *msg)
     return rc;
 }
 
-/* libfuse unmounts whatever is at the path on which it has mounted. It closes
- * the device first, because unmounting a fuseblk filesystem waits for a reply.
- */
+/* Unmounting a fuseblk filesystem waits for a reply, and the parent keeps the
+ * device open. libfuse unmounts whatever is at the path on which it has
+ * mounted. */
 static void remove_own(struct mount *mount)
 {
-    if (mount->own.device_major != 0 &&
-        (mount->ledger != NULL || mount->succession->is_successor)) {
+    if (mount->own.device_major != 0) {
         log_warn("the mount is now disconnected; remove it with 'umount' "
                  "mountpoint=%s",
                  mount->own.path);
-    } else if (mount->succession->is_successor) {
+    } else if (mount->succession->is_successor || mount->share.is_pending) {
         (void)mountpoint_detach(mount->own.path);
     } else if (strcmp(mount->own.path, mount->mountpoint) == 0) {
         fuse_session_unmount(mount->ops.session);
     }
+}
+
+/* Linux ends the connection of all mounts of a filesystem, and tells no reason.
+ * After an ordinary unmount, a new filesystem may have the same numbers, and a
+ * probe would make that one busy. */
+static void log_dead_mounts(const struct mount *mount)
+{
+    struct mountpoint_line *lines = NULL;
+    size_t n = 0;
+
+    if (mount->own.id != 0 && mountpoint_list(&mount->own, &lines, &n) == 0 &&
+        (mount->bdi_fd < 0 || bdi_exists(mount->bdi_fd))) {
+        for (size_t i = 0; i < n; i++) {
+            if (mountpoint_is_dead(lines[i].path)) {
+                log_error(
+                    "the mount has been disconnected, as by 'umount -f' "
+                    "of it or of a bind mount of it; restart its unit, or "
+                    "mount it again mountpoint=%s",
+                    lines[i].path);
+            }
+        }
+    }
+    free(lines);
 }
 
 void mount_detach(struct mount *mount)
@@ -396,6 +424,7 @@ void mount_detach(struct mount *mount)
     mount->echo = NULL;
     if (mount->ops.session != NULL) {
         fs_cache_detach(mount->ops.client);
+        mount_sync_end(mount);
         guard_stop(mount->guard);
         writebacks_free(mount->ops.writebacks);
         mount->ops.channel.writebacks = mount->ops.writebacks = NULL;
@@ -409,8 +438,14 @@ void mount_detach(struct mount *mount)
         mount->ops.channel.intake = NULL;
         if (mount->is_attached && mount_locate(mount) == 0) {
             remove_own(mount);
+        } else if (mount->is_attached && !mount->is_stopping) {
+            log_dead_mounts(mount);
         }
         fuse_session_destroy(mount->ops.session);
         mount->ops.session = NULL;
+    }
+    if (mount->bdi_fd >= 0) {
+        (void)close(mount->bdi_fd);
+        mount->bdi_fd = -1;
     }
 }

@@ -2,16 +2,25 @@
  * completes the mount once the kernel has got the reply to INIT. */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/param.h>
+#include <sys/resource.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 #include "common/log.h"
-#include "fusefs/mount/mount_impl.h"
+#include "common/memory/group_limit.h"
+#include "common/thread/lock_guard.h"
+#include "fusefs/mount/mount_survey.h"
 #include "fusefs/ops/alias.h"
 #include "fusefs/ops/inflight.h"
 #include "fusefs/ops/intake.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/sync_gate.h"
 #include "fusefs/options/idmap.h"
 #include "fusefs/process/respawn.h"
+#include "fusefs/system/bdi.h"
+#include "fusefs/system/path_walk.h"
 
 /* See struct inflight_config. The second is longer than a leader election. */
 #define KILLED_CALLER_MS  1000
@@ -23,6 +32,13 @@
 #define INIT_BUFFER_SIZE 16384u
 
 #define READAHEAD_KIB 1024u
+
+/* Requests in progress may take this fraction of the memory (docs/sizing.md).
+ */
+#define REQUESTS_PART     16u
+#define REQUESTS_SIZE_MIN (8u << 20)
+
+#define SPILL_DIRECTORY "/var/tmp"
 
 static ssize_t read_device(int fd, void *buf, size_t size, void *userdata)
 {
@@ -47,6 +63,7 @@ static ssize_t write_device(int fd, struct iovec *iov, int n, void *userdata)
 {
     struct ops_context *ops = userdata;
 
+    saver_note_reply(&ops->saver);
     return channel_writev(&ops->channel, fd, iov, n);
 }
 
@@ -76,10 +93,31 @@ static int allow_successors(struct mount *mount)
     return rc != 0 ? rc : respawn_announce(succession, getpid());
 }
 
-/* The kernel has got the reply to INIT. */
-static void ready(void *context)
+/* An upgrade holds the lock from its own announcement on. */
+void mount_announce_again(struct mount *mount)
+{
+    LOCK_GUARD(&mount->lock);
+    if (mount->succession->fds[SUCCESSION_ORIGIN] >= 0 &&
+        respawn_announce(mount->succession, getpid()) != 0) {
+        log_warn("cannot notify the parent process");
+    }
+}
+
+static void end_command(void *context)
 {
     struct mount *mount = context;
+
+    mount_share_unlock(mount);
+    /* Detach stderr before logging: mount(8) prints nothing on success. */
+    daemon_ready(mount->daemon, mount->options->log_file != NULL);
+    log_set_level(mount->options->log_level);
+    log_info("mounted source=%s mountpoint=%s", mount->options->source,
+             mount->mountpoint);
+    mount_monitor_attach(mount);
+}
+
+void mount_report_ready(struct mount *mount)
+{
     int rc = allow_successors(mount);
 
     if (rc != 0) {
@@ -90,16 +128,21 @@ static void ready(void *context)
         !mount->ops.channel.allows_idmap) {
         log_warn("allow_idmap has no effect, it needs Linux 6.12 or later");
     }
-    mountpoint_set_readahead(mount->mountpoint, READAHEAD_KIB);
-    /* Detach stderr before logging: mount(8) prints nothing on success. */
-    daemon_ready(mount->daemon, mount->options->log_file != NULL);
-    log_set_level(mount->options->log_level);
-    log_info("mounted source=%s mountpoint=%s", mount->options->source,
-             mount->mountpoint);
-    if (mount->late_warning != NULL) {
-        log_warn("%s", mount->late_warning);
+    mount->bdi_fd = bdi_open(mount_device(mount));
+    bdi_set_readahead(mount->bdi_fd, READAHEAD_KIB);
+    mount_sync_start(mount, end_command);
+}
+
+/* The kernel has got the reply to INIT. */
+static void ready(void *context)
+{
+    struct mount *mount = context;
+
+    if (mount->share.is_pending) {
+        mount_subtree_complete(mount);
+    } else {
+        mount_report_ready(mount);
     }
-    mount_monitor_attach(mount);
 }
 
 /* inflight_config.reply */
@@ -133,6 +176,44 @@ static int watch_callers(struct mount *mount)
     return inflight_new(&config, &mount->ops.channel.inflight);
 }
 
+/* A spill_opener. The limit on the size of files would end the process. */
+static int open_spill_file(void *context)
+{
+    struct rlimit limit;
+    struct statfs disk;
+    int fd;
+
+    if (getrlimit(RLIMIT_FSIZE, &limit) == 0 &&
+        limit.rlim_cur != RLIM_INFINITY) {
+        return -EFBIG;
+    }
+    if (path_walk_enters(SPILL_DIRECTORY, mount_device(context))) {
+        return -EDEADLK;
+    }
+    fd = open(SPILL_DIRECTORY, O_TMPFILE | O_EXCL | O_RDWR | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return -errno;
+    }
+    if (fstatfs(fd, &disk) != 0 || disk.f_type == TMPFS_MAGIC ||
+        disk.f_type == RAMFS_MAGIC) {
+        (void)close(fd);
+        return -EMEDIUMTYPE;
+    }
+    return fd;
+}
+
+static int limit_requests(struct mount *mount)
+{
+    uint64_t machine =
+        (uint64_t)sysconf(_SC_PHYS_PAGES) * (unsigned)getpagesize();
+    uint64_t group = group_memory_limit("");
+
+    return intake_limit(
+        mount->ops.channel.intake,
+        MAX(MIN(machine, group) / REQUESTS_PART, REQUESTS_SIZE_MIN),
+        open_spill_file, mount);
+}
+
 /* ops_context.expect_unmount */
 static void expect_unmount(void *context)
 {
@@ -159,7 +240,8 @@ int mount_open_channel(struct mount *mount)
     mount->ops.expect_unmount = expect_unmount;
     mount->ops.refuse_unmount = mount_monitor_refuse_unmount;
     mount->ops.is_bound = is_bound;
-    mount->ops.options = mount->options->description;
+    mount->ops.describe = survey_describe;
+    mount->ops.timeout_ms = mount->options->client.timeout_ms;
     mount->ops.ledger = mount->ledger;
     alias_set_ledger(mount->ledger);
     channel->wants_syncfs = mount->options->syncfs != OPTION_NO;
@@ -174,6 +256,8 @@ int mount_open_channel(struct mount *mount)
     (void)fcntl(device, F_SETFL, 0); /* blocking */
     rc = rc != 0 ? rc : watch_callers(mount);
     rc = rc != 0 ? rc : intake_new(mount->ledger, &channel->intake);
+    rc = rc != 0 ? rc : limit_requests(mount);
+    rc = rc != 0 ? rc : sync_gate_new(&mount->ops, &channel->gate);
     rc = rc != 0 ? rc : ops_order_writebacks(&mount->ops, device);
     return rc != 0
                ? rc

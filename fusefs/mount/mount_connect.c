@@ -19,8 +19,10 @@
 
 /* cache_size is at most this fraction of a memory limit. The other caches may
  * take as much again, and so may the ledger (docs/sizing.md). */
-#define LIMIT_PART        4u
-#define LEDGER_LIMIT_PART 6u
+#define LIMIT_PART 6u
+
+/* Beside timeout=, an attempt has this long to find a node. */
+#define SEARCH_MS 11000
 
 static bool is_interrupted(void)
 {
@@ -31,10 +33,8 @@ static uint64_t fit_cache_size(const struct mount *mount)
 {
     uint64_t wanted = mount->options->client.cache_size;
     uint64_t limit = group_memory_limit("");
-    uint64_t size =
-        limit / (mount->ledger != NULL ? LEDGER_LIMIT_PART : LIMIT_PART);
+    uint64_t size = MAX(limit / LIMIT_PART >> 20 << 20, CLIENT_CACHE_SIZE_MIN);
 
-    size = MAX(size >> 20 << 20, CLIENT_CACHE_SIZE_MIN);
     if (size >= wanted) {
         return wanted;
     }
@@ -49,10 +49,13 @@ static int connect_once(struct mount *mount,
                         struct errmsg *msg)
 {
     struct client_config config = options_client_config(mount->options);
+    int rc;
 
     express_budget_enable(mount->options->express);
     config.cache_size = cache_size;
     config.ledger = mount->ledger;
+    config.serves_top =
+        mount->share.is_shared && !mount->succession->is_successor;
     config.repeats_connect = true; /* so that `hard` logs its reason too */
     if (mount->succession->is_successor) {
         takeover_configure(mount, &config);
@@ -62,7 +65,18 @@ static int connect_once(struct mount *mount,
                                      .version = mount->version,
                                      .location = mount->mountpoint };
     msg->text[0] = '\0';
-    return fs_connect(&config, is_interrupted, &mount->ops.client, msg);
+    /* A hard mount would wait for the shard of its directory without end. */
+    ops_set_deadline(mount->succession->is_successor
+                         ? 0
+                         : clock_mono_ms() + SEARCH_MS + config.timeout_ms);
+    rc = fs_connect(&config, is_interrupted, &mount->ops.client, msg);
+    ops_set_deadline(0);
+    if (rc == -EINTR && !mount->succession->is_successor) {
+        rc = -ETIMEDOUT;
+        errmsg_set(msg, "cannot mount directory '/%s' of the filesystem: %s",
+                   config.subdir, err_text(rc));
+    }
+    return rc;
 }
 
 /* Whether the error may only mean that the nodes are not up or have no quorum,
@@ -78,18 +92,8 @@ static bool may_retry(const struct mount *mount, int64_t start_ms)
 {
     return mount->succession->is_successor
                ? mount_follows_crash(mount)
-               : mount->options->client.hard ||
+               : (mount->options->client.hard && mount->options->names_hard) ||
                      clock_mono_ms() - start_ms < mount->options->retry_ms;
-}
-
-/* Another mount command may have succeeded while this one was waiting. */
-static int recheck_mountpoint(const struct mount *mount, struct errmsg *msg)
-{
-    char *path = NULL;
-    int rc = mountpoint_check(mount->mountpoint, &path, msg);
-
-    free(path);
-    return rc;
 }
 
 /* The mount command keeps running between the attempts. If it exited, as with
@@ -115,7 +119,7 @@ int mount_connect(struct mount *mount, struct errmsg *msg)
         }
         rc = connect_once(mount, cache_size, msg);
     }
-    return rc == 0 && mount->succession->fds[SUCCESSION_DEVICE] < 0
-               ? recheck_mountpoint(mount, msg)
+    return rc == 0 && !mount->succession->is_successor
+               ? mount_share_decide(mount, msg)
                : rc;
 }

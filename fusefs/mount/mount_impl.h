@@ -9,18 +9,47 @@
 #include "fusefs/echo/echo.h"
 #include "fusefs/mount/mount.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/sleep/sleep_notice.h"
 #include "fusefs/sleep/sleep_watch.h"
 #include "fusefs/system/fuseblk.h"
 #include "fusefs/system/mountpoint.h"
+#include "fusefs/system/subtree.h"
 
 /* See mount_monitor.c. Only its worker uses the members after `client`. */
 struct mount_monitor {
     struct worker worker;
     struct client *_Atomic client REBUILT; /* borrowed; NULL until it serves */
     int64_t checked_ms REBUILT;
-    struct errmsg logged REBUILT; /* what the mount waits for; empty: nothing */
+    struct errmsg logged REBUILT; /* its trouble; empty: it has none */
     int64_t logged_ms REBUILT;    /* 0: never */
     int64_t charged_ms REBUILT;   /* for how long it has delayed a shutdown */
+    bool has_ended TRANSIENT; /* the mount, at the last check in an outage */
+};
+
+/* See docs/design/sharing.md. */
+struct mount_share {
+    bool is_apart REBUILT;  /* it may overlap any mount, and joins none */
+    bool is_shared REBUILT; /* it can use another client, and others its own */
+    bool is_tied REBUILT; /* a program or a service expects to end its client */
+    /* The rest concerns only the mount command. */
+    int lock_fd TRANSIENT;     /* owned; -1: none */
+    bool has_joined TRANSIENT; /* another client serves the mount */
+    bool is_pending TRANSIENT; /* the filesystem began without a mount point */
+    struct subtree_child child TRANSIENT;
+    pthread_t thread; /* attaches a pending mount */
+    bool has_thread TRANSIENT;
+    int rc TRANSIENT; /* the result of that */
+};
+
+/* See mount_journal.c. Once the mount serves, only the monitor uses this. */
+struct mount_journal {
+    const char *folder REBUILT; /* borrowed; NULL: there is none to use */
+    int rc REBUILT;             /* why the mount has no journal; or 0 */
+    int logged_rc HINT;
+    pid_t replay TRANSIENT; /* the child that saves another journal; or 0 */
+    unsigned turn HINT;     /* which of those that wait is next */
+    int64_t search_ms HINT; /* when to look for them again */
+    int64_t pause_ms HINT;
 };
 
 struct mount {
@@ -34,8 +63,12 @@ struct mount {
     struct metrics_http *metrics REBUILT; /* owned; NULL if disabled */
     pid_t guard REBUILT;                  /* 0: none */
     struct mount_monitor monitor REBUILT;
-    struct sleep_watch *sleep REBUILT;  /* owned; may be NULL */
-    const char *late_warning TRANSIENT; /* for the log alone; may be NULL */
+    struct mount_journal journal REBUILT;
+    struct sleep_watch *sleep REBUILT;         /* owned; may be NULL */
+    struct sleep_notice *sleep_notice REBUILT; /* owned; may be NULL */
+    struct mount_share share REBUILT;
+    unsigned stable_number REBUILT; /* of the device, with `stable_device` */
+    int bdi_fd REBUILT; /* owned: of the filesystem, once it serves; or -1 */
     pthread_t main_thread;
     pthread_t signal_thread;
     /* Guards is_attached and ops.channel.inflight; held while mounting. */
@@ -43,13 +76,13 @@ struct mount {
     bool is_attached REBUILT;                /* there is something to unmount */
     bool is_over TRANSIENT;                  /* atomic: the loop has ended */
     _Atomic bool is_stopping TRANSIENT;      /* a signal has come */
+    _Atomic bool is_ending TRANSIENT;        /* and has unmounted what it can */
     _Atomic bool inherits_nothing TRANSIENT; /* a crash has left no change */
     _Atomic bool is_upgrading TRANSIENT;
     _Atomic bool has_missed_init TRANSIENT; /* another client has had it */
 
     struct succession *succession; /* borrowed */
-    int waiter_socket REBUILT;     /* for respawn_become_waiter(); -1: none */
-    struct ledger *ledger;         /* owned; NULL without `respawn` */
+    struct ledger *ledger;         /* owned */
     /* While this process takes over. */
     struct arena inherited;
     Gabion__SavedMount *saved;  /* in `inherited`; may be NULL */
@@ -78,8 +111,11 @@ void mount_capture_fuse_log(void);
 bool mount_is_read_only(const struct mount *mount);
 bool mount_has_inotify(const struct mount *mount);
 
-/* The number of the device, with the option `stable_device`. */
-unsigned mount_stable_number(const struct mount *mount);
+/* The steps before and after a mount appears on its directory. The first tells
+ * whether to warn of the local files there. Errors: -EBUSY */
+bool mount_hides_files(const struct mount *mount);
+MUST_CHECK int mount_remove_dead(const char *mountpoint);
+void mount_note_attached(struct mount *mount, bool hides_files);
 
 /* Set `ops.session`. `blk` is NULL for a plain mount.
  * Errors: -ENOMEM; -EINVAL libfuse refuses the options */
@@ -99,6 +135,88 @@ void mount_start_guard(struct mount *mount);
 
 /* Prepare to serve the device. Errors: -ENOMEM, -EAGAIN, -EINVAL */
 MUST_CHECK int mount_open_channel(struct mount *mount);
+
+/* Give the parent the descriptors again, because there is a new one. */
+void mount_announce_again(struct mount *mount);
+
+/* The mount is attached and serves: let its command end. */
+void mount_report_ready(struct mount *mount);
+
+/* ------------------------------------------------------------ mount_share.c */
+
+/* Call first. */
+void mount_share_init(struct mount *mount);
+
+/* Once connected, make the mount with the client of another one if possible,
+ * and then set `share.has_joined`. Otherwise the user's other mount commands
+ * wait until mount_share_unlock(). Errors: described in `msg` */
+MUST_CHECK int mount_share_decide(struct mount *mount, struct errmsg *msg);
+void mount_share_unlock(struct mount *mount);
+
+/* Report the success of a mount that has joined. If something watches this
+ * process, stay until the unmount, and unmount on a signal. */
+void mount_share_stay(struct mount *mount);
+
+/* A client whose first mount is read-only records access times only once it has
+ * found a writable one. */
+void mount_share_notice_writers(struct mount *mount);
+
+/* ---------------------------------------------------------- mount_subtree.c */
+
+/* The part of options.subdir that is the root of the client, once connected. */
+const char *mount_subtree_top(const struct mount *mount);
+
+/* The source that has the hosts of `options`, and the relative `top`. */
+void mount_subtree_source(const struct options *options,
+                          const char *top,
+                          char ret_source[PATH_MAX]);
+
+/* Whether the mount must begin as a pending one. */
+bool mount_subtree_is_needed(const struct mount *mount);
+
+/* Create such a filesystem, and set the device and the numbers of `own`. `blk`
+ * is NULL for a plain one. Errors: described in `msg` */
+MUST_CHECK int mount_subtree_create(struct mount *mount,
+                                    const struct fuseblk *blk,
+                                    struct errmsg *msg);
+
+/* Once it serves, start the thread that attaches it. */
+void mount_subtree_complete(struct mount *mount);
+
+/* Wait for `share.child`, and attach its result.
+ * Errors: those of subtree_finish() and subtree_attach() */
+MUST_CHECK int mount_subtree_attach(struct mount *mount);
+
+/* After the loop of any mount. Errors, described in `msg`: it stayed pending */
+MUST_CHECK int mount_subtree_end(struct mount *mount, struct errmsg *msg);
+
+/* ----------------------------------------------------------- mount_device.c */
+
+/* Set `stable_number`, once connected. */
+void mount_device_choose(struct mount *mount);
+
+/* The mount has joined another, and keeps that one's number from now on. */
+void mount_device_adopt(const struct mount *mount);
+
+/* ---------------------------------------------------------- mount_journal.c */
+
+/* Call before connecting, once the mount has its ledger. */
+void mount_journal_require(struct mount *mount);
+
+/* Once connected, replay the journals that wait and begin the mount's own. */
+void mount_journal_begin(struct mount *mount);
+
+/* Try both again, if it is time. For the monitor, while the cluster is up. */
+void mount_journal_check(struct mount *mount);
+
+/* ------------------------------------------------------------- mount_sync.c */
+
+/* Call once the mount is attached and INIT has its reply. `done` may be NULL,
+ * and is called, perhaps by another thread, when the means has been tested. */
+void mount_sync_start(struct mount *mount, void (*done)(void *mount));
+
+/* No request may be read or replied to any more. */
+void mount_sync_end(struct mount *mount);
 
 /* ---------------------------------------------------------- mount_signals.c */
 
@@ -130,7 +248,7 @@ MUST_CHECK int mount_connect(struct mount *mount, struct errmsg *msg);
 /* ---------------------------------------------------------------- upgrade.c */
 
 /* ops_context.upgrade, for a struct mount. Returns only after a failure. */
-void upgrade_serve(void *context, fuse_req_t req);
+void upgrade_serve(void *context, fuse_req_t req, int changes_fd);
 
 /* --------------------------------------------------------------- takeover.c */
 

@@ -1,12 +1,15 @@
 /* The thread that watches the connection to the cluster. It logs whether the
- * mount is connected or what it waits for, because `systemctl status` shows the
- * end of a mount unit's log, and has no other place for a state.
+ * mount is connected, waiting or dead, because `systemctl status` shows the end
+ * of a mount unit's log, and has no other place for a state.
  *
  * It also bounds a shutdown of the machine. A program, the unmount and the last
  * flush would each wait for a missing cluster in turn, and with `hard` without
  * end. They therefore share one allowance. When that is used up, the process
- * logs what is not saved, and exits. The mount then fails all calls at once,
- * and still covers the local directory. */
+ * leaves its unsaved changes in the journal, and exits. The mount then fails
+ * all calls at once, and still covers the local directory.
+ *
+ * A mount that has ended during an outage does not wait at all, if its journal
+ * has all its changes. */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
@@ -21,7 +24,9 @@
 #include "fusefs/system/manager.h"
 #include "fusefs/system/scope.h"
 
+#include "client/api/fs_journal.h"
 #include "client/api/fs_outage.h"
+#include "client/api/mount_overlap.h"
 
 #define CONNECTED_MS 2000 /* the periods of the checks */
 #define WAITING_MS   1000
@@ -36,13 +41,15 @@
 #define SHUTDOWN_MS 30000
 
 /* `client` is NULL if it has not taken over the changes of a crashed one. With
- * this exit code, `respawn` starts no successor. */
+ * this exit code, the parent starts no successor. */
 [[noreturn]] static void abandon(struct mount *mount, struct client *client)
 {
     (void)pthread_mutex_lock(&mount->lock); /* against a second caller */
     if (client != NULL) {
-        fs_outage_log_unsaved(client);
-    } else if (!mount->inherits_nothing) {
+        if (!fs_outage_leave_unsaved(client)) {
+            fs_outage_log_unsaved(client);
+        }
+    } else if (!mount->inherits_nothing && !ledger_end_journal(mount->ledger)) {
         log_error("the unsaved changes from before the crash are lost");
     }
     log_error("disconnecting the mount, because the machine is shutting down "
@@ -50,6 +57,29 @@
               mount->mountpoint);
     daemon_end(mount->daemon);
     _exit(DAEMON_EXIT_INTERRUPTED);
+}
+
+/* Requests that wait for the cluster may keep the loop from ending. */
+static bool has_ended_locked(struct mount *mount)
+{
+    return __atomic_load_n(&mount->is_over, __ATOMIC_ACQUIRE) ||
+           mount->is_ending || !succession_is_connected(mount->succession);
+}
+
+/* The last flush gets one period, because the outage may concern only shards
+ * and nodes that it does not need. */
+static void leave_if_ended(struct mount *mount, struct client *client)
+{
+    bool had_ended = mount->monitor.has_ended;
+
+    LOCK_GUARD(&mount->lock);
+    mount->monitor.has_ended = has_ended_locked(mount);
+    if (had_ended && ledger_journal_has_changes(mount->ledger) &&
+        fs_outage_leave_unsaved(client)) {
+        log_info("unmounted mountpoint=%s", mount->mountpoint);
+        daemon_end(mount->daemon);
+        _exit(0);
+    }
 }
 
 /* Whether a program or the end of this process is being delayed. */
@@ -81,18 +111,41 @@ static void charge_shutdown(struct mount *mount,
 static void log_state(struct mount *mount, const struct errmsg *awaited)
 {
     struct mount_monitor *monitor = &mount->monitor;
-    bool is_waiting = awaited->text[0] != '\0';
+    const char *identity = mount->options->client.identity;
+    struct errmsg trouble = { "" };
+    struct errmsg refusal;
     int64_t now_ms = clock_mono_ms();
 
+    if (fs_outage_is_refused(monitor->client, &refusal)) {
+        errmsg_set(
+            &trouble,
+            "the mount is dead, because %s; unmount it with 'umount -l', "
+            "put a new identity from 'gabion client add' in %s, and "
+            "start its unit or mount again",
+            refusal.text, identity != NULL ? identity : "its file");
+    } else if (fs_scope(monitor->client).is_evicted) {
+        errmsg_set(
+            &trouble,
+            "the mount is dead, because it has been evicted; "
+            "unmount it with 'umount -l', and start its unit or mount again");
+    } else if (awaited->text[0] != '\0') {
+        errmsg_set(&trouble, "not connected, waiting for %s", awaited->text);
+    } else if (fs_outage_has_bad_identity(monitor->client)) {
+        errmsg_set(&trouble,
+                   "the identity file %s is unusable, so the mount will not "
+                   "start again; put the file back, or get a new one with "
+                   "'gabion client add'",
+                   identity);
+    }
     if (monitor->logged_ms != 0 &&
-        strcmp(awaited->text, monitor->logged.text) == 0 &&
-        (!is_waiting || now_ms - monitor->logged_ms < REPEAT_MS)) {
+        strcmp(trouble.text, monitor->logged.text) == 0 &&
+        (trouble.text[0] == '\0' || now_ms - monitor->logged_ms < REPEAT_MS)) {
         return;
     }
-    monitor->logged = *awaited;
+    monitor->logged = trouble;
     monitor->logged_ms = now_ms;
-    if (is_waiting) {
-        log_warn("not connected, waiting for %s", awaited->text);
+    if (trouble.text[0] != '\0') {
+        log_warn("%s", trouble.text);
     } else {
         log_info("connected to the cluster");
     }
@@ -119,7 +172,14 @@ static int64_t check(void *context)
         return WAITING_MS;
     }
     is_waiting = fs_outage_find(client, &awaited);
+    mount->ops.is_cut_off = is_waiting;
+    if (!is_waiting) {
+        mount_journal_check(mount);
+    }
     log_state(mount, &awaited);
+    if (is_waiting) {
+        leave_if_ended(mount, client);
+    }
     if (is_waiting && is_stalled(mount)) {
         charge_shutdown(mount, client, elapsed_ms);
     } else if (!is_waiting && is_first) {
@@ -152,7 +212,7 @@ void mount_monitor_stop(struct mount *mount)
     worker_stop(&mount->monitor.worker);
 }
 
-/* The journal is gone by the time that systemd ends a mount which has stayed.
+/* systemd's journal is gone by the time that it ends a mount which has stayed.
  */
 void mount_monitor_refuse_unmount(void *context, int rc)
 {

@@ -4,6 +4,7 @@
  * would lose the changes of a crashed client. */
 #include <errno.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -11,36 +12,47 @@
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 #include "fusefs/mount/mount_impl.h"
+#include "fusefs/ops/sync_gate.h"
 #include "fusefs/ops/writebacks.h"
+
+#include "client/api/fs_journal.h"
 
 /* Interval at which the main thread is signaled to leave its loop. */
 #define WAKE_MS 50
 
 /* Once the filesystem is gone, another may have its numbers. */
-int mount_locate(struct mount *mount)
+static int locate(const struct mount *mount, struct mountpoint_line *line)
 {
-    int rc = mountpoint_locate(&mount->own);
+    int rc = mountpoint_locate(line);
 
     return succession_is_connected(mount->succession) ? rc : -ENOENT;
 }
 
+int mount_locate(struct mount *mount)
+{
+    return locate(mount, &mount->own);
+}
+
 /* Returns whether the mount has been removed. */
-static bool unmount(struct mount *mount, bool lazy)
+static bool unmount(const struct mount *mount,
+                    struct mountpoint_line *line,
+                    bool lazy)
 {
     char program[] = "fusermount3";
     char now[] = "-u";
     char later[] = "-uz";
 
-    return mount_locate(mount) == 0 &&
-           mountpoint_run(program, lazy ? later : now, mount->own.path);
+    return locate(mount, line) == 0 &&
+           mountpoint_run(program, lazy ? later : now, line->path);
 }
 
 /* The mount is busy. Write back mapped pages, then detach it lazily. */
-static void unmount_busy(struct mount *mount)
+static void unmount_busy(const struct mount *mount,
+                         struct mountpoint_line *line)
 {
     char program[] = "sync";
     char file_system[] = "-f";
-    int rc = mount_locate(mount);
+    int rc = locate(mount, line);
 
     if (rc != 0 && rc != -EBUSY) {
         log_warn("not unmounting: the mount is detached or hidden by another "
@@ -48,14 +60,37 @@ static void unmount_busy(struct mount *mount)
                  mount->mountpoint);
         return;
     }
-    log_warn("mount is busy, detaching it mountpoint=%s", mount->mountpoint);
-    (void)mountpoint_run(program, file_system, mount->own.path);
-    if (!unmount(mount, true)) {
+    log_warn("mount is busy, detaching it mountpoint=%s", line->path);
+    (void)mountpoint_run(program, file_system, line->path);
+    if (!unmount(mount, line, true)) {
         log_warn(
             "cannot detach the mount, it is now disconnected: unmount the "
             "filesystems below it, then run 'fusermount3 -u' mountpoint=%s",
-            mount->own.path);
+            line->path);
     }
+}
+
+/* All mounts that share the client end with it. The latest goes first, because
+ * it may be below another. A propagated copy goes with its original. */
+static void unmount_all(struct mount *mount)
+{
+    struct mountpoint_line *lines = NULL;
+    size_t n = 0;
+
+    if (!mount->share.is_shared ||
+        mountpoint_list(&mount->own, &lines, &n) != 0 || n == 0) {
+        n = 0;
+        if (!unmount(mount, &mount->own, false)) {
+            unmount_busy(mount, &mount->own);
+        }
+    }
+    while (n-- > 0) {
+        if (mountpoint_update(&lines[n]) != -ENOENT &&
+            !unmount(mount, &lines[n], false)) {
+            unmount_busy(mount, &lines[n]);
+        }
+    }
+    free(lines);
 }
 
 /* Wakes the main thread, or a worker that reads the device. */
@@ -68,6 +103,7 @@ static void end_loop(struct mount *mount)
 {
     const struct timespec pause = { .tv_nsec = WAKE_MS * 1000000L };
 
+    mount->is_ending = true;
     /* Both need the workers. */
     fs_cache_stop(mount->ops.client);
     writebacks_stop(mount->ops.writebacks);
@@ -107,9 +143,12 @@ static void await_recovery(struct mount *mount)
 
     while (is_recovering(mount)) {
         if (clock_mono_ms() >= deadline_ms) {
-            log_error("the cluster is unreachable, so the unsaved changes from "
-                      "before the crash are lost mountpoint=%s",
-                      mount->mountpoint);
+            if (!ledger_end_journal(mount->ledger)) {
+                log_error(
+                    "the cluster is unreachable, so the unsaved changes from "
+                    "before the crash are lost mountpoint=%s",
+                    mount->mountpoint);
+            }
             return;
         }
         (void)nanosleep(&pause, NULL);
@@ -144,9 +183,14 @@ static void *wait_for_signals(void *context)
     }
     log_info("unmounting on a signal signal=%s", sigabbrev_np(signal));
     echo_yield(mount->echo);
-    if (!mount->succession->origin->is_by_descriptor &&
-        !unmount(mount, false)) {
-        unmount_busy(mount);
+    sync_gate_stop(mount->ops.channel.gate);
+    if (!mount->succession->origin->is_by_descriptor) {
+        unmount_all(mount);
+        if (mountpoint_is_covered(mount->mountpoint)) {
+            log_error("the mount has been disconnected by a signal; restart "
+                      "its unit mountpoint=%s",
+                      mount->mountpoint);
+        }
     }
     end_loop(mount);
     return NULL;

@@ -56,6 +56,9 @@ int alias_add(uint64_t ino, uint64_t *ret_node)
     LOCK_GUARD(&lock);
     do {
         *ret_node = (hash_u64(ino) + n_added++) | ALIAS_BIT;
+        if ((*ret_node & ALIAS_RESERVED_MASK) == ALIAS_RESERVED) {
+            *ret_node ^= ALIAS_BIT >> 1;
+        }
     } while (find_locked(*ret_node) != NULL);
     alias->node = *ret_node;
     insert_locked(alias);
@@ -119,7 +122,8 @@ int alias_load(const Gabion__SavedAlias *saved)
     LOCK_GUARD(&lock);
     /* Its id is not used again, because a FORGET of it may be queued. */
     n_added =
-        MAX(n_added, ((saved->node - hash_u64(saved->ino)) & ~ALIAS_BIT) + 1);
+        MAX(n_added,
+            ((saved->node - hash_u64(saved->ino)) & ~ALIAS_RESERVED_MASK) + 1);
     insert_locked(alias);
     return 0;
 }

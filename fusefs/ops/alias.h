@@ -12,6 +12,10 @@
 /* Inode numbers have 63 bits. */
 #define ALIAS_BIT (UINT64_C(1) << 63)
 
+/* No new alias has this highest byte, which is left to the sync gate. */
+#define ALIAS_RESERVED      (UINT64_C(0xfe) << 56)
+#define ALIAS_RESERVED_MASK (UINT64_C(0xff) << 56)
+
 static inline bool alias_is(uint64_t node)
 {
     return (node & ALIAS_BIT) != 0;

@@ -42,6 +42,12 @@
 #define CALL_SETXATTRAT    463
 #define CALL_REMOVEXATTRAT 466
 
+/* RWF_APPEND, and RWF_NOAPPEND of Linux 6.9, in this argument of pwritev2(2).
+ */
+#define WRITE_FLAGS_INDEX 5
+#define WRITE_APPENDS     0x10u
+#define WRITE_OVERWRITES  0x20u
+
 /* The columns of the lines "Uid:" and "Gid:". */
 enum {
     ID_REAL,
@@ -189,6 +195,19 @@ static enum system_call_kind classify(long number)
         return SYSTEM_CALL_SYNC;
     case SYS_lseek:
         return SYSTEM_CALL_SEEK;
+#ifdef SYS_chown
+    case SYS_chown:
+    case SYS_lchown:
+#endif
+    case SYS_fchown:
+    case SYS_fchownat:
+        return SYSTEM_CALL_CHOWN;
+    case SYS_write:
+    case SYS_writev:
+    case SYS_pwrite64:
+    case SYS_pwritev:
+    case SYS_pwritev2:
+        return SYSTEM_CALL_WRITE;
     default:
         return SYSTEM_CALL_OTHER;
     }
@@ -235,6 +254,18 @@ static bool read_call(uint32_t tid, struct call *ret_call)
     return parse_call(ret_call);
 }
 
+static enum system_call_kind classify_call(const struct call *call)
+{
+    uint64_t flags =
+        call->number == SYS_pwritev2 ? call->arguments[WRITE_FLAGS_INDEX] : 0;
+
+    if ((flags & WRITE_APPENDS) != 0) {
+        return SYSTEM_CALL_APPEND;
+    }
+    return (flags & WRITE_OVERWRITES) != 0 ? SYSTEM_CALL_OVERWRITE
+                                           : classify(call->number);
+}
+
 struct system_call caller_system_call(uint32_t tid)
 {
     struct call call = { .number = 0 };
@@ -242,8 +273,15 @@ struct system_call caller_system_call(uint32_t tid)
     if (!read_call(tid, &call)) {
         return (struct system_call){ .kind = SYSTEM_CALL_UNKNOWN };
     }
-    return (struct system_call){ classify(call.number),
+    return (struct system_call){ classify_call(&call),
                                  hash_buffer(0, call.text, strlen(call.text)) };
+}
+
+bool caller_is_visible(uint32_t tid)
+{
+    struct call call = { .number = 0 };
+
+    return read_call(tid, &call);
 }
 
 int caller_open_file(uint32_t tid)
@@ -411,6 +449,11 @@ bool caller_path(uint32_t tid, struct caller_path *ret_path)
                            found->use == PATH_MOVED ||
                            (found->use == PATH_OPENED &&
                             opens_with(tid, &call, found->index, O_CREAT));
+    ret_path->is_exclusive =
+        found->use == PATH_OPENED
+            ? ret_path->is_created &&
+                  opens_with(tid, &call, found->index, O_EXCL)
+            : classify(call.number) == SYSTEM_CALL_CREATE;
     ret_path->directory =
         found->has_directory ? (int)call.arguments[found->index - 1] : AT_FDCWD;
     return read_path(tid, call.arguments[found->index], ret_path->text);

@@ -24,6 +24,9 @@ enum caller_state caller_state(uint32_t tid);
  * until the thread sleeps, for about a second at most. */
 system_call_probe caller_system_call;
 
+/* Whether the arguments of the thread's system call can be read. */
+bool caller_is_visible(uint32_t tid);
+
 /* Open the descriptor that is the first argument of the thread's system call,
  * with O_PATH. Sends no request. Returns it, or -1. */
 int caller_open_file(uint32_t tid);
@@ -44,7 +47,8 @@ bool caller_shares_user_namespace(uint32_t tid);
 
 struct caller_path {
     bool is_created; /* the call creates the last component if it is missing */
-    int directory;   /* the descriptor at which the path begins, or AT_FDCWD */
+    bool is_exclusive; /* and fails if it exists */
+    int directory; /* the descriptor at which the path begins, or AT_FDCWD */
     char text[PATH_MAX];
 };
 

@@ -18,6 +18,8 @@
 #include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/inflight.h"
 #include "fusefs/ops/intake.h"
+#include "fusefs/ops/kept_entry.h"
+#include "fusefs/ops/sync_gate.h"
 #include "fusefs/ops/writebacks.h"
 
 /* FUSE_HAS_EXPIRE_ONLY of Linux 6.5, as a bit of `flags2`. */
@@ -179,6 +181,7 @@ static void parse_init(struct channel *channel,
     channel->init_unique = unique;
     channel->init_size = MIN(size, sizeof channel->init);
     memcpy(channel->init, buf, channel->init_size);
+    channel->minor = init != NULL ? init->minor : 0;
     channel->kills_priv =
         init != NULL && (init->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
     init = argument(buf, size, sizeof *init);
@@ -390,6 +393,13 @@ static bool is_writeback(const struct fuse_in_header *header, size_t size)
            (write->write_flags & FUSE_WRITE_CACHE) != 0;
 }
 
+static bool has_no_reply(const struct fuse_in_header *header)
+{
+    return header->opcode == FUSE_INTERRUPT || header->opcode == FUSE_FORGET ||
+           header->opcode == FUSE_BATCH_FORGET ||
+           header->opcode == FUSE_NOTIFY_REPLY;
+}
+
 /* Enter the request in the table. Returns whether libfuse is to serve it. */
 static bool track(const struct channel *channel,
                   int fd,
@@ -401,6 +411,8 @@ static bool track(const struct channel *channel,
         .opcode = header->opcode,
         .tid = is_writeback(header, size) ? 0 : header->pid,
         .nodes = { header->nodeid, second_node(header->opcode, header, size) },
+        .is_change = is_change(header, size),
+        .is_writeback = is_writeback(header, size),
     };
     int rc;
 
@@ -415,7 +427,7 @@ static bool track(const struct channel *channel,
         }
         return true; /* they get no reply */
     }
-    rc = writebacks_add(channel->writebacks, header, is_change(header, size));
+    rc = writebacks_add(channel->writebacks, header, request.is_change);
     if (echo_reply_intercept(header)) {
         forget_request(channel, header->unique);
         return false;
@@ -423,7 +435,8 @@ static bool track(const struct channel *channel,
     if (header->opcode == FUSE_SETLKW) {
         memcpy(request.lock_wait, header, MIN(size, sizeof request.lock_wait));
     }
-    rc = channel->refuses_changes && is_change(header, size) ? -EROFS : rc;
+    rc = channel->refuses_changes && request.is_change ? -EROFS : rc;
+    rc = rc != 0 ? rc : kept_entry_take_refusal(header);
     for (size_t i = 0; rc == 0 && channel->admit != NULL && i < 2; i++) {
         rc = channel->admit(channel->admit_context, header, request.nodes[i]);
     }
@@ -478,11 +491,14 @@ ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
         if (n < (ssize_t)sizeof *header) {
             return n;
         }
-        is_for_libfuse = track(channel, fd, buf, (size_t)n);
+        is_for_libfuse = (has_no_reply(header) ||
+                          !sync_gate_intercept(channel->gate, header)) &&
+                         track(channel, fd, buf, (size_t)n);
         if (channel->writebacks != NULL) {
             intake_noted(channel->intake, header->unique);
         }
     }
+    intake_admit(channel->intake, buf, size);
     if (header->opcode == FUSE_INIT) {
         parse_init(channel, buf, (size_t)n, header->unique);
     }
@@ -554,6 +570,20 @@ static ssize_t reply_to_init(struct channel *channel, int fd, struct iovec *iov)
     return n;
 }
 
+/* An ioctl may change the flags of chattr(1). */
+static void prepare_sync(const struct channel *channel,
+                         const struct inflight_request *request)
+{
+    if (request->is_change || request->opcode == FUSE_IOCTL) {
+        sync_gate_cover(channel->gate,
+                        request->opcode == FUSE_WRITE ||
+                            request->opcode == FUSE_COPY_FILE_RANGE,
+                        !request->is_writeback);
+    } else if (request->opcode == FUSE_RELEASE) {
+        sync_gate_note_release(channel->gate);
+    }
+}
+
 ssize_t channel_writev(struct channel *channel,
                        int fd,
                        struct iovec *iov,
@@ -572,6 +602,9 @@ ssize_t channel_writev(struct channel *channel,
     if (!request.is_recalled || header->error != -EINTR ||
         intake_park(channel->intake, request.lock_wait,
                     sizeof request.lock_wait) != 0) {
+        if (header->error == 0) {
+            prepare_sync(channel, &request);
+        }
         end_request(channel, iov, n_iov);
         n = is_init_reply(channel, iov, n_iov) ? reply_to_init(channel, fd, iov)
                                                : writev(fd, iov, n_iov);
@@ -594,7 +627,7 @@ bool channel_pause(struct channel *channel)
     }
     is_quiet = intake_pause(channel->intake);
     return inflight_recall_waits(channel->inflight) == 1 && is_quiet &&
-           channel->n_replying == 0;
+           channel->n_replying == 0 && !sync_gate_is_busy(channel->gate);
 }
 
 uint64_t channel_unique(void)

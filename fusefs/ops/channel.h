@@ -27,12 +27,14 @@ struct fuse_in_header;
 struct inflight;
 struct intake;
 struct metric_table;
+struct sync_gate;
 struct writebacks;
 
 struct channel {
     uint64_t init_unique REBUILT; /* of the INIT request; 0 before it */
     uint64_t init[32] REBUILT;    /* a copy of that request */
     size_t init_size REBUILT;
+    uint32_t minor REBUILT;       /* of the kernel's protocol */
     uint32_t max_write REBUILT;   /* of its reply */
     bool is_inherited REBUILT;    /* an earlier process has replied to INIT */
     bool refuses_changes REBUILT; /* although the kernel allows them */
@@ -55,6 +57,7 @@ struct channel {
     /* Borrowed; NULL if the kernel keeps write-backs in order itself. */
     struct writebacks *writebacks TRANSIENT;
     struct intake *intake;                 /* borrowed; may be NULL */
+    struct sync_gate *gate REBUILT;        /* borrowed; may be NULL */
     _Atomic unsigned n_replying TRANSIENT; /* threads in channel_writev() */
     /* Called with each node of a request. An error becomes its reply. May be
      * NULL. */

@@ -430,10 +430,22 @@ static bool must_abandon(const struct inflight_config *config,
     }
 }
 
+/* After EINTR the kernel would drop its entry of the name, and detach the
+ * mounts below it (fuse_rename_common(), fuse_rmdir(), fuse_unlink()). */
+static int error_of_abandoned(uint32_t opcode)
+{
+    return opcode == FUSE_RENAME || opcode == FUSE_RENAME2 ||
+                   opcode == FUSE_RMDIR || opcode == FUSE_UNLINK
+               ? -ETIMEDOUT
+               : -EINTR;
+}
+
 /* The mark precedes the reply, so every request that follows from the reply
  * sees it. */
-static void abandon(struct inflight *table, uint64_t unique)
+static void abandon(struct inflight *table,
+                    const struct inflight_request *request)
 {
+    uint64_t unique = request->unique;
     struct entry *entry;
 
     (void)pthread_mutex_lock(&table->lock);
@@ -444,7 +456,8 @@ static void abandon(struct inflight *table, uint64_t unique)
     }
     (void)pthread_mutex_unlock(&table->lock);
     if (entry != NULL) {
-        table->config.reply(table->config.context, unique, -EINTR);
+        table->config.reply(table->config.context, unique,
+                            error_of_abandoned(request->opcode));
     }
 }
 
@@ -478,7 +491,7 @@ static int64_t check_callers(void *context)
     (void)pthread_mutex_unlock(&table->lock);
     for (size_t i = 0; i < n; i++) {
         if (must_abandon(&table->config, &suspects[i])) {
-            abandon(table, suspects[i].request.unique);
+            abandon(table, &suspects[i].request);
         }
     }
     free(suspects);

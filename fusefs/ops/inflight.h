@@ -6,8 +6,8 @@
  * indicate whether it is fatal, and reports none for a process that is already
  * exiting. So the watchdog polls the callers of slow requests
  * (fusefs/ops/caller.h). It *abandons* the request of a killed caller: it
- * replies EINTR in place of the worker, whatever that worker is waiting for.
- * The kernel rejects the worker's own reply later, with ENOENT.
+ * replies with an error in place of the worker, whatever that worker is waiting
+ * for. The kernel rejects the worker's own reply later, with ENOENT.
  *
  * After the early reply the kernel no longer orders other requests behind the
  * abandoned one, so inflight_enter() does:
@@ -57,7 +57,9 @@ struct inflight_request {
     uint64_t nodes[2] TRANSIENT; /* node ids that it concerns; 0: none */
     /* The whole of a SETLKW. */
     uint8_t lock_wait[INFLIGHT_LOCK_WAIT_SIZE] TRANSIENT;
-    bool is_recalled TRANSIENT; /* see inflight_recall_waits() */
+    bool is_change TRANSIENT;
+    bool is_writeback TRANSIENT; /* of mapped pages */
+    bool is_recalled TRANSIENT;  /* see inflight_recall_waits() */
 };
 
 /* Start the watchdog. Errors: -ENOMEM; -EAGAIN no thread */

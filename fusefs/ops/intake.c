@@ -11,7 +11,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/clock.h"
+#include "common/log.h"
 #include "common/thread/lock_guard.h"
+#include "fusefs/ops/inflight.h"
+#include "fusefs/ops/request_budget.h"
 
 #include "client/api/call_step.h"
 
@@ -36,6 +40,18 @@
 #define WRITE_HEAD_SIZE \
     (sizeof(struct fuse_in_header) + sizeof(struct fuse_write_in))
 
+/* Other requests wait this long in the kernel for WRITEs that make no progress.
+ */
+#define STALL_MS 1000
+
+/* A WRITE or READ of up to this size needs little memory beside its thread. */
+#define SMALL_SIZE (16u << 10)
+
+/* How often a request that waits for room checks whether it is abandoned. */
+#define ROOM_POLL_MS 250
+
+#define LOG_PERIOD_MS 60000
+
 enum reader_state {
     READER_BUSY,
     READER_READING,
@@ -52,6 +68,11 @@ struct reader {
     _Atomic uint64_t since TRANSIENT;
     struct ledger_buffer *buffer TRANSIENT; /* owned, during a read; or NULL */
     const void *write_data TRANSIENT;       /* in the ledger; or NULL */
+    struct request_share share TRANSIENT;
+    /* See intake_admit(). The request is borrowed from libfuse. */
+    const struct fuse_in_header *admitted TRANSIENT;
+    size_t capacity TRANSIENT;
+    uint64_t place TRANSIENT; /* in the spill, if `write_data` is missing */
 };
 
 struct parked {
@@ -63,9 +84,12 @@ struct parked {
 };
 
 struct intake {
-    struct ledger *ledger REBUILT; /* borrowed */
-    pthread_key_t key;             /* unlists a thread that libfuse ends */
-    pthread_mutex_t lock;          /* held to change what follows */
+    struct ledger *ledger REBUILT;         /* borrowed */
+    struct request_budget *budget REBUILT; /* owned; NULL: no limit */
+    struct spill *spill REBUILT;           /* owned, with `budget` */
+    struct log_limit spill_errors HINT;
+    pthread_key_t key;    /* unlists a thread that libfuse ends */
+    pthread_mutex_t lock; /* held to change what follows */
     pthread_cond_t resumed;
     LIST_HEAD(, reader) readers REBUILT;            /* borrowed */
     STAILQ_HEAD(, parked) parked SAVED_AS(request); /* owned, oldest first */
@@ -94,6 +118,9 @@ static void unlist(void *context)
     if (reader->buffer != NULL) {
         ledger_free_buffer(reader->intake->ledger, reader->buffer);
     }
+    if (reader->intake->budget != NULL) {
+        request_budget_return(reader->intake->budget, &reader->share);
+    }
     LOCK_GUARD(&reader->intake->lock);
     LIST_REMOVE(reader, link);
 }
@@ -117,6 +144,17 @@ int intake_new(struct ledger *ledger, struct intake **ret_intake)
     return 0;
 }
 
+int intake_limit(struct intake *intake,
+                 uint64_t limit,
+                 spill_opener *open_file,
+                 void *context)
+{
+    int rc = spill_new(open_file, context, &intake->spill);
+
+    assert(intake->ledger != NULL && LIST_EMPTY(&intake->readers));
+    return rc != 0 ? rc : request_budget_new(limit, STALL_MS, &intake->budget);
+}
+
 static struct parked *unpark_locked(struct intake *intake)
 {
     struct parked *first = STAILQ_FIRST(&intake->parked);
@@ -136,6 +174,8 @@ void intake_free(struct intake *intake)
     while (intake->n_parked > 0) {
         free(unpark_locked(intake));
     }
+    request_budget_free(intake->budget);
+    spill_free(intake->spill);
     (void)pthread_key_delete(intake->key);
     (void)pthread_cond_destroy(&intake->resumed);
     (void)pthread_mutex_destroy(&intake->lock);
@@ -240,6 +280,9 @@ ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size)
     }
     self.write_data = NULL;
     self.since = 0;
+    if (intake->budget != NULL) {
+        request_budget_await_reading(intake->budget, &self.share, size);
+    }
     if (intake->is_paused || intake->n_parked > 0) {
         n = (ssize_t)await_turn(intake, buf, size);
     }
@@ -270,6 +313,140 @@ void intake_end(struct intake *intake, uint64_t unique)
     if (intake != NULL) {
         intake_erase(intake->ledger, unique);
     }
+}
+
+/* ------------------------------------------------------------------- memory */
+
+/* Free the buffer of a small WRITE. A copy of the request takes its place. */
+static void compact_write(struct intake *intake, struct fuse_in_header *header)
+{
+    memcpy((char *)header + WRITE_HEAD_SIZE, self.write_data,
+           header->len - WRITE_HEAD_SIZE);
+    self.write_data = NULL;
+    intake_record(intake->ledger, header);
+}
+
+/* Free the buffer of a large one. A successor fails a request that has no
+ * opcode. */
+static void set_aside(struct intake *intake,
+                      const struct fuse_in_header *header)
+{
+    int rc = spill_put(intake->spill, self.write_data,
+                       header->len - WRITE_HEAD_SIZE, &self.place);
+    uint64_t n_dropped;
+
+    if (rc == 0) {
+        self.write_data = NULL;
+        intake_record(intake->ledger,
+                      &(struct fuse_in_header){ .len = sizeof *header,
+                                                .unique = header->unique });
+        request_budget_set_aside(intake->budget, &self.share);
+    } else if (log_limit_allow(&intake->spill_errors, LOG_PERIOD_MS,
+                               &n_dropped)) {
+        log_warn("all calls wait behind stalled writes, which have no room in "
+                 "memory or in a temporary file error=\"%s\"",
+                 err_text(rc));
+    }
+}
+
+/* Other requests may wait for the write-back of pages, and the kernel limits
+ * how many of those it sends. */
+static bool must_fit(const struct fuse_write_in *write)
+{
+    return (write->write_flags & FUSE_WRITE_CACHE) == 0;
+}
+
+void intake_admit(struct intake *intake, void *buf, size_t size)
+{
+    struct fuse_in_header *header = buf;
+    const struct fuse_write_in *write = (const void *)(header + 1);
+
+    if (intake == NULL || intake->budget == NULL) {
+        return;
+    }
+    self.admitted = header;
+    self.capacity = size;
+    if (self.write_data != NULL && self.share.is_over &&
+        write->size <= SMALL_SIZE) {
+        compact_write(intake, header);
+    }
+    if (self.write_data == NULL) {
+        request_budget_take_small(intake->budget, &self.share);
+    } else if (!request_budget_take_write(intake->budget, &self.share, size,
+                                          must_fit(write))) {
+        set_aside(intake, header);
+    }
+}
+
+/* Errors: those of spill_get() */
+static int take_back(struct intake *intake, const struct fuse_in_header *header)
+{
+    struct ledger_buffer *buffer =
+        ledger_take_buffer(intake->ledger, self.capacity);
+    uint8_t *data = buffer->bytes + WRITE_HEAD_SIZE;
+    int rc = spill_get(intake->spill, self.place, header->len - WRITE_HEAD_SIZE,
+                       data);
+
+    if (rc != 0) {
+        ledger_free_buffer(intake->ledger, buffer);
+        return rc;
+    }
+    memcpy(buffer->bytes, header, WRITE_HEAD_SIZE);
+    ledger_seal_buffer(intake->ledger, buffer,
+                       LEDGER_KEY(LEDGER_REQUESTS, header->unique, 0),
+                       header->len);
+    self.write_data = data;
+    return 0;
+}
+
+static int wait_in_queue(struct intake *intake, struct inflight *inflight)
+{
+    const struct fuse_in_header *header = self.admitted;
+    int rc = 0;
+
+    while (rc == 0 && !request_budget_await_write(
+                          intake->budget, &self.share, self.capacity,
+                          clock_mono_ms() + ROOM_POLL_MS)) {
+        rc = inflight_is_abandoned(inflight, header->unique) ? -EINTR : 0;
+    }
+    if (self.write_data == NULL) {
+        rc = rc != 0 ? rc : take_back(intake, header);
+        spill_drop(intake->spill, self.place, header->len - WRITE_HEAD_SIZE);
+    }
+    return rc;
+}
+
+/* Only a direct READ has a lock owner. The kernel limits its readahead. */
+static size_t size_of_direct_read(const struct fuse_in_header *header)
+{
+    const struct fuse_read_in *read = (const void *)(header + 1);
+
+    return header->opcode == FUSE_READ &&
+                   header->len >= sizeof *header + sizeof *read &&
+                   (read->read_flags & FUSE_READ_LOCKOWNER) != 0
+               ? read->size
+               : 0;
+}
+
+int intake_await_room(struct intake *intake, struct inflight *inflight)
+{
+    size_t read_size;
+
+    if (intake == NULL || intake->budget == NULL) {
+        return 0;
+    }
+    if (self.share.is_queued) {
+        return wait_in_queue(intake, inflight);
+    }
+    read_size = size_of_direct_read(self.admitted);
+    while (read_size > SMALL_SIZE &&
+           !request_budget_await_read(intake->budget, &self.share, read_size,
+                                      clock_mono_ms() + ROOM_POLL_MS)) {
+        if (inflight_is_abandoned(inflight, self.admitted->unique)) {
+            return -EINTR;
+        }
+    }
+    return 0;
 }
 
 /* ---------------------------------------------------------------- ordering */
@@ -452,6 +629,9 @@ static void set_paused(struct intake *intake, bool is_paused)
 bool intake_pause(struct intake *intake)
 {
     set_paused(intake, true);
+    if (intake->budget != NULL) {
+        request_budget_release_readers(intake->budget);
+    }
     return !interrupt_readers(intake);
 }
 

@@ -9,14 +9,25 @@
 
 #include <sys/types.h>
 
+#include "fusefs/ops/spill.h"
+
 #include "client/ledger/ledger.h"
 #include "client/ledger/saved.h"
 
 struct fuse_in_header;
+struct inflight;
 struct intake;
 
 /* `ledger` is borrowed, and may be NULL. Errors: -ENOMEM, -EAGAIN */
 MUST_CHECK int intake_new(struct ledger *ledger, struct intake **ret_intake);
+
+/* Let the requests in progress take about `limit` bytes
+ * (fusefs/ops/request_budget.h). Call before any thread reads, and only with a
+ * ledger. Errors: those of spill_new() */
+MUST_CHECK int intake_limit(struct intake *intake,
+                            uint64_t limit,
+                            spill_opener *open_file,
+                            void *context);
 
 /* The threads that have read must have ended. NULL is allowed. */
 void intake_free(struct intake *intake);
@@ -24,6 +35,17 @@ void intake_free(struct intake *intake);
 /* As read(2), but see intake_write_data(). The thread counts as busy until its
  * next call. `intake` may be NULL here and in intake_end(). */
 ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size);
+
+/* Count the memory of the request that this thread has just read into `buf`,
+ * which has `size` bytes. The data of a WRITE may be set aside, and a crash
+ * then makes it fail. `intake` may be NULL here and in the next function. */
+void intake_admit(struct intake *intake, void *buf, size_t size);
+
+/* Wait for the memory of that request. Call before serving a READ or WRITE,
+ * once libfuse no longer counts on the thread to read. Errors: -EINTR the
+ * request is abandoned; those of spill_get() */
+MUST_CHECK int intake_await_room(struct intake *intake,
+                                 struct inflight *inflight);
 
 /* The bytes of the WRITE that this thread has just read, which libfuse expects
  * at `data`. With a ledger they are elsewhere. Valid until the reply. */

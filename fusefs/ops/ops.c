@@ -151,23 +151,25 @@ struct fs_caller ops_begin_lock_wait(fuse_req_t req)
     return caller;
 }
 
-void ops_reply_error(fuse_req_t req, int rc)
+int ops_errno(int rc)
 {
     switch (rc) {
     case -EHOSTUNREACH:
-        rc = -ETIMEDOUT;
-        break;
+        return -ETIMEDOUT;
     case -EBADMSG:
     case -EPROTO:
     case -EAGAIN:
-        rc = -EIO;
-        break;
+        return -EIO;
     case -ECANCELED:
-        rc = -EINTR;
-        break;
+        return -EINTR;
     default:
-        break;
+        return rc;
     }
+}
+
+void ops_reply_error(fuse_req_t req, int rc)
+{
+    rc = ops_errno(rc);
     if (rc != 0 && rc != -ESTALE && rc != -ENODATA && rc != -ENOENT) {
         fs_cache_note_failure(ops_context(req)->client,
                               (uint32_t)fuse_req_ctx(req)->pid);
@@ -297,6 +299,7 @@ int ops_attach_cache(struct ops_context *context, dev_t device)
                                           .context = context,
                                           .device = device };
 
+    context->device = device;
     return fs_cache_attach(context->client, &hooks);
 }
 

@@ -13,6 +13,7 @@
 #include "fusefs/ops/alias.h"
 #include "fusefs/ops/channel.h"
 #include "fusefs/ops/handles.h"
+#include "fusefs/ops/saver.h"
 
 #include "client/api/fs_cache.h"
 #include "client/api/fs_snapshot.h"
@@ -22,24 +23,30 @@ struct ops_context {
     struct client *client;                /* borrowed */
     struct fuse_session *session REBUILT; /* borrowed: for notifications */
     struct channel channel;
+    struct saver saver REBUILT;
     struct writebacks *writebacks REBUILT; /* owned; the channel borrows it */
+    int64_t timeout_ms REBUILT; /* of statfs(2), also on a hard mount */
+    dev_t device REBUILT;       /* see ops_attach_cache() */
     bool checks_chattr REBUILT; /* the kernel checks who may change flags */
     /* Of ops_n_losses(), by syncfs(2). */
     _Atomic uint64_t n_losses_reported RECOVERED;
     /* An earlier process had a loss that no syncfs(2) has reported. */
     bool has_inherited_loss SAVED_AS(has_unreported_loss) RECOVERED;
     /* Serve and reply to the request of upgrade_request.h, with
-     * channel.context. */
-    void (*upgrade)(void *context, fuse_req_t req);
+     * channel.context. `changes_fd` is the caller's, or -1. */
+    void (*upgrade)(void *context, fuse_req_t req, int changes_fd);
     /* umount(8) is about to unmount. It gets channel.context too. */
     void (*expect_unmount)(void *context);
     /* Its flush has failed with `rc`. This too gets channel.context. */
     void (*refuse_unmount)(void *context, int rc);
     /* Whether a bind mount shows this path from the root. Likewise. */
     bool (*is_bound)(void *context, const char *path);
-    const char *options REBUILT; /* borrowed: see options_request.h; or NULL */
+    /* The reply of options_request.h, in the arena. Likewise. */
+    const char *(*describe)(void *context, struct arena *arena);
     struct ledger *ledger REBUILT; /* borrowed; may be NULL */
-    struct errmsg damage;          /* why a crash has lost changes; or empty */
+    /* The monitor has found that the client waits for the cluster. */
+    _Atomic bool is_cut_off HINT;
+    struct errmsg damage; /* why a crash has lost changes; or empty */
     /* That crash may have left requests without a reply. */
     _Atomic bool has_unknown_requests REBUILT;
 };
@@ -76,6 +83,11 @@ bool ops_is_interrupted(void);
 
 /* Let that also be true from this time of clock_mono_ms() on; 0: never. */
 void ops_set_deadline(int64_t deadline_ms);
+
+/* Make all changes durable: in the cluster, or during an outage in the journal.
+ * Errors, described in `msg`: -EINTR; -EAGAIN no thread; those of fs_syncfs()
+ */
+MUST_CHECK int ops_make_durable(struct ops_context *ops, struct errmsg *msg);
 
 /* fs_save() after channel_pause(), and fs_load(), each with the front end's own
  * state. */
@@ -135,8 +147,10 @@ double ops_seconds(int64_t ms);
 struct fuse_entry_param ops_entry(const struct client *client,
                                   const struct fs_entry *entry);
 
-/* Reply with 0 or a negative errno of client/api/fs.h, which is mapped to one
- * that applications expect. */
+/* Map a negative errno of client/api/fs.h to one that applications expect. */
+int ops_errno(int rc);
+
+/* Reply with 0 or such an errno, which is mapped. */
 void ops_reply_error(fuse_req_t req, int rc);
 
 /* Whether the node is one of client/api/fs_snapshot.h. */

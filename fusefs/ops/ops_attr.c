@@ -1,6 +1,7 @@
 /* GETATTR, SETATTR and STATFS. */
 #include <errno.h>
 
+#include "common/clock.h"
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/echo_gate.h"
 #include "fusefs/ops/echo_reply.h"
@@ -47,6 +48,25 @@ static bool is_cut_off_bind(fuse_req_t req, uint64_t ino)
            ops->is_bound(ops->channel.context, path);
 }
 
+/* An outage may become known while the call waits. */
+static void stat_by_name(fuse_req_t req, uint64_t ino, fs_attr_cb *reply)
+{
+    struct client *client = ops_context(req)->client;
+    uint32_t thread = (uint32_t)fuse_req_ctx(req)->pid;
+
+    if (!is_cut_off_bind(req, ino)) {
+        fs_cache_note_use(client, thread, ino);
+        if (fs_outage_try_stat(client, thread, ino, reply, req)) {
+            return;
+        }
+        if (!is_cut_off_bind(req, ino)) {
+            fs_cache_stat(client, thread, ino, reply, req);
+            return;
+        }
+    }
+    fs_outage_stat_last(client, ino, reply, req);
+}
+
 /* The kernel passes a handle when it is about to read or seek. */
 void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
@@ -71,11 +91,8 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     }
     if (node == FUSE_ROOT_ID) {
         fs_outage_stat_root(client, thread, reply, req);
-    } else if (fi == NULL && is_cut_off_bind(req, ino)) {
-        fs_outage_stat_last(client, ino, reply, req);
     } else if (fi == NULL) {
-        fs_cache_note_use(client, thread, ino);
-        fs_cache_stat(client, thread, ino, reply, req);
+        stat_by_name(req, ino, reply);
     } else {
         fs_cache_getattr(ops_handle(fi), thread, reply, req);
     }
@@ -89,16 +106,33 @@ struct setattr_request {
     struct fs_setattr set;
 };
 
+/* A SETATTR without attributes comes from chown(2) with -1 for both IDs. One
+ * also precedes a write that clears set-ID bits, and can be left to that. */
+static void complete_empty(struct fs_caller *caller, struct fs_setattr *set)
+{
+    enum system_call_kind kind = caller_system_call((uint32_t)caller->pid).kind;
+
+    caller->keeps_setid = kind != SYSTEM_CALL_CHOWN;
+    if (kind != SYSTEM_CALL_WRITE) {
+        set->valid = FS_SET_CTIME;
+    }
+}
+
 /* Older kernels accept the attributes in this reply even if they have been
  * invalidated in the meantime, so they must not be cached. */
 static void serve_setattr(const void *argument)
 {
     const struct setattr_request *request = argument;
-    const struct fs_caller caller = ops_begin_caller(request->req);
-    bool truncates = (request->set.valid & FUSE_SET_ATTR_SIZE) != 0;
+    struct fs_caller caller = ops_begin_caller(request->req);
+    struct fs_setattr set = request->set;
+    bool truncates = (set.valid & FUSE_SET_ATTR_SIZE) != 0;
     struct fs_attr attr;
-    int rc = fs_setattr(&caller, request->ino, &request->set, &attr);
+    int rc;
 
+    if (set.valid == 0) {
+        complete_empty(&caller, &set);
+    }
+    rc = fs_setattr(&caller, request->ino, &set, &attr);
     if (truncates && (rc != 0 || request->is_alias)) {
         fs_cache_miss_truncation(caller.client, request->ino);
     }
@@ -159,11 +193,13 @@ void ops_setattr(fuse_req_t req,
  */
 void ops_statfs(fuse_req_t req, fuse_ino_t node)
 {
-    struct client *client = ops_begin(req);
+    const struct fs_caller caller = ops_begin_caller(req);
+    struct client *client = caller.client;
     struct statvfs stat;
     uint64_t ino = ops_ino(client, node);
     int rc = -EOPNOTSUPP;
 
+    ops_set_deadline(clock_mono_ms() + ops_context(req)->timeout_ms);
     if (caller_is_umount((uint32_t)fuse_req_ctx(req)->pid)) {
         ops_context(req)->expect_unmount(ops_context(req)->channel.context);
     } else if (node == FUSE_ROOT_ID) {
@@ -172,9 +208,16 @@ void ops_statfs(fuse_req_t req, fuse_ino_t node)
         rc = fs_outage_statfs_last(client, ino, &stat);
     } else {
         rc = fs_statfs(client, fs_is_snapshot(ino) ? 0 : ino, &stat);
+        if (rc != 0 && is_cut_off_bind(req, ino)) {
+            rc = fs_outage_statfs_last(client, ino, &stat);
+        }
     }
+    if (rc == 0) {
+        fs_outage_limit_statfs(&caller, &stat);
+    }
+    ops_set_deadline(0);
     if (rc != 0) {
-        ops_reply_error(req, rc);
+        ops_reply_error(req, rc == -EINTR ? -ETIMEDOUT : rc);
         return;
     }
     (void)fuse_reply_statfs(ops_end(req), &stat);

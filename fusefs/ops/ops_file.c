@@ -5,6 +5,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "fusefs/ops/caller.h"
 #include "fusefs/ops/echo_gate.h"
 #include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/intake.h"
@@ -127,6 +128,13 @@ static struct fs_io decode_io(const struct fuse_file_info *fi,
     };
 }
 
+static int await_room(fuse_req_t req)
+{
+    const struct channel *channel = &ops_context(req)->channel;
+
+    return intake_await_room(channel->intake, channel->inflight);
+}
+
 void ops_read(fuse_req_t req,
               fuse_ino_t node,
               size_t size,
@@ -135,10 +143,11 @@ void ops_read(fuse_req_t req,
 {
     const struct fs_io io = decode_io(fi, size, offset);
     struct read_view view = { .n_iov = 0 };
-    char *data = malloc(size);
-    int rc = -ENOMEM;
+    int rc = await_room(req);
+    char *data = rc == 0 ? malloc(size) : NULL;
 
     (void)ops_begin(req);
+    rc = rc != 0 ? rc : -ENOMEM;
     if (io.is_cached && !ops_is_snapshot(req, node)) {
         fs_cache_note_thread(ops_handle(fi), (uint32_t)fuse_req_ctx(req)->pid);
     }
@@ -220,13 +229,18 @@ void ops_write(fuse_req_t req,
                off_t offset,
                struct fuse_file_info *fi)
 {
+    int rc = await_room(req);
     const struct fs_caller caller = ops_begin_caller(req);
     struct fs_io io = decode_io(fi, size, offset);
-    int rc;
 
     (void)node;
+    if (rc != 0) {
+        ops_reply_error(req, rc);
+        return;
+    }
     data = intake_write_data(data);
-    io.may_continue = io.is_append && may_continue(&io);
+    io.may_continue = may_continue(&io);
+    io.probe = io.is_writeback ? NULL : caller_system_call;
     rc = fs_cache_write(&caller, ops_handle(fi), &io, data, reply_written);
     if (rc == -EDQUOT && io.is_writeback) {
         rc = write_allocated(&caller, ops_handle(fi), &io, data);

@@ -5,6 +5,7 @@
 
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/echo_gate.h"
+#include "fusefs/ops/kept_entry.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/snapdir.h"
 
@@ -68,6 +69,27 @@ static bool is_valid_parent(const struct client *client,
                           : ops_node(client, ops_ino(client, node)) == node;
 }
 
+/* fs_cache_lookup(), with fusefs/ops/kept_entry.h. */
+static int look_up(fuse_req_t req,
+                   struct fs_cache_name name,
+                   struct fs_entry *ret_entry,
+                   bool *ret_is_alias)
+{
+    const struct ops_context *ops = ops_context(req);
+    struct kept_entry kept = {
+        .client = ops->client,
+        .name = &name,
+        .device = ops->device,
+        .directory = fs_known_directory_at(ops->client, name.parent, name.name),
+    };
+    int rc;
+
+    name.check = kept_entry_check;
+    name.context = &kept;
+    rc = fs_cache_lookup(ops->client, &name, ret_entry, ret_is_alias);
+    return rc != 0 ? kept_entry_convert(&kept, ops_errno(rc), ret_entry) : 0;
+}
+
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     const struct fs_caller caller = ops_begin_caller(req);
@@ -85,9 +107,8 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     int rc = is_valid_parent(client, parent, name) ? 0 : -ESTALE;
 
     if (rc == 0) {
-        rc = fs_is_snapshot(ino)
-                 ? -ENOENT
-                 : fs_cache_lookup(client, &wanted, &entry, &is_alias);
+        rc = fs_is_snapshot(ino) ? -ENOENT
+                                 : look_up(req, wanted, &entry, &is_alias);
     }
     if (wanted.is_in_alias) {
         entry.cache_ms = 0;

@@ -1,15 +1,20 @@
 /* Requests for extended attributes, including those to flush and to upgrade. */
 #include <errno.h>
+#include <inttypes.h>
 #include <linux/limits.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "common/config.h"
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/echo_gate.h"
 #include "fusefs/ops/flush_request.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/place_request.h"
 #include "fusefs/ops/upgrade_request.h"
 
+#include "client/api/mount_overlap.h"
 #include "client/api/options_request.h"
 
 #define ROOT_PREFIX "trusted."
@@ -79,13 +84,11 @@ static void reply_value(fuse_req_t req,
 }
 
 /* The kernel may not pass on syncfs(2), and reports umount(2) too late. */
-static void flush_for_unmount(fuse_req_t req,
-                              struct client *client,
-                              size_t size)
+static void flush_for_unmount(fuse_req_t req, size_t size)
 {
-    const struct ops_context *ops = ops_context(req);
+    struct ops_context *ops = ops_context(req);
     struct errmsg text = { "" };
-    int rc = fs_syncfs(client, &text);
+    int rc = ops_make_durable(ops, &text);
 
     if (rc != 0) {
         ops->refuse_unmount(ops->channel.context, rc);
@@ -101,17 +104,49 @@ static void flush_for_unmount(fuse_req_t req,
 }
 
 /* A query of the value's size has no effect. */
-static void upgrade(fuse_req_t req, uid_t uid, size_t size)
+static void upgrade(fuse_req_t req, uid_t uid, const char *rest, size_t size)
 {
     const struct ops_context *ops = ops_context(req);
+    uint64_t fd = 0;
 
     if (uid != 0 && uid != geteuid()) {
         ops_reply_error(req, -EPERM);
+    } else if (*rest != '\0' &&
+               (*rest != '.' ||
+                config_parse_uint(rest + 1, 0, INT_MAX, &fd) != 0)) {
+        ops_reply_error(req, -ENODATA);
     } else if (size < sizeof(struct errmsg)) {
         reply_value(req, 0, NULL, sizeof(struct errmsg), size);
     } else {
-        ops->upgrade(ops->channel.context, req);
+        ops->upgrade(ops->channel.context, req, *rest != '\0' ? (int)fd : -1);
     }
+}
+
+static void describe(fuse_req_t req, size_t size)
+{
+    const struct ops_context *ops = ops_context(req);
+    struct arena arena = { 0 };
+    const char *text = ops->describe(ops->channel.context, &arena);
+
+    reply_value(req, 0, text, strlen(text), size);
+    arena_close(&arena);
+}
+
+static void place(fuse_req_t req, uint64_t top, const char *number, size_t size)
+{
+    char text[64];
+    unsigned depth = 0;
+    uint64_t ino;
+    int rc = -ENODATA;
+
+    if (!fs_is_snapshot(top) &&
+        config_parse_uint(number, 1, INT64_MAX, &ino) == 0) {
+        rc = fs_find_depth(ops_context(req)->client, ino, top, &depth);
+    }
+    (void)snprintf(text, sizeof text, "directory=%" PRIu64 "\ndepth=%d\n", top,
+                   rc == 0 ? (int)depth : -1);
+    reply_value(req, rc == -ENOENT || rc == -ENOTDIR ? 0 : rc, text,
+                strlen(text), size);
 }
 
 void ops_getxattr(fuse_req_t req,
@@ -121,23 +156,26 @@ void ops_getxattr(fuse_req_t req,
 {
     const struct fs_caller caller = begin_with_name(req, name);
     uint64_t ino = ops_ino(caller.client, node);
-    const char *options = ops_context(req)->options;
     char value[XATTR_SIZE_MAX];
     size_t length = 0;
     int rc;
 
-    if (node == FUSE_ROOT_ID && strcmp(name, UPGRADE_REQUEST_XATTR) == 0) {
-        upgrade(req, ops_identify(caller).uid, size);
+    if (strncmp(name, UPGRADE_REQUEST_XATTR, strlen(UPGRADE_REQUEST_XATTR)) ==
+        0) {
+        upgrade(req, ops_identify(caller).uid,
+                name + strlen(UPGRADE_REQUEST_XATTR), size);
         return;
     }
-    if (node == FUSE_ROOT_ID && options != NULL &&
-        strcmp(name, OPTIONS_REQUEST_XATTR) == 0) {
-        reply_value(req, size > 0 && size < strlen(options) ? -ERANGE : 0,
-                    options, strlen(options), size);
+    if (strcmp(name, OPTIONS_REQUEST_XATTR) == 0) {
+        describe(req, size);
+        return;
+    }
+    if (strncmp(name, PLACE_REQUEST_XATTR, strlen(PLACE_REQUEST_XATTR)) == 0) {
+        place(req, ino, name + strlen(PLACE_REQUEST_XATTR), size);
         return;
     }
     if (strcmp(name, FLUSH_REQUEST_XATTR) == 0) {
-        flush_for_unmount(req, caller.client, size);
+        flush_for_unmount(req, size);
         return;
     }
     rc = fs_is_snapshot(ino)

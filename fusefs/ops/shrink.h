@@ -5,8 +5,8 @@
  * READ that ends early, unless an invalidation, a write or another reply has
  * crossed it. The kernel then keeps its size, so lseek(2) returns that, and a
  * read returns zeros. The thread's request is therefore held while a child
- * process calls stat on its descriptor, until the kernel has taken the size. A
- * thread of the client could not be killed while it waited for the client.
+ * process calls stat on its descriptor, until the kernel has taken the size
+ * (fusefs/ops/stat_child.h).
  *
  * No READ or WRITE from the new last page on may be held for this. The kernel's
  * truncation of its pages would wait for that request, and would then discard
@@ -17,11 +17,5 @@
 
 #include "client/api/fs_cache.h"
 
-/* The child is this program, executed with this name as its only argument. */
-#define SHRINK_NAME "gabion-stat"
-
 /* Waits for about a second at most. */
 fs_size_lowerer shrink_kernel_size;
-
-/* The main function of the child. */
-[[noreturn]] void shrink_run(void);

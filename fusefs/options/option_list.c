@@ -102,6 +102,23 @@ static int set_retry(const struct setting_input *input)
     return 0;
 }
 
+static int set_hard(const struct setting_input *input)
+{
+    struct options *options = input->target;
+
+    options->names_hard = true;
+    return setting_set_number(input);
+}
+
+/* A limit on the time of calls selects a soft mount, unless `hard` is given. */
+static int set_timeout(const struct setting_input *input)
+{
+    struct options *options = input->target;
+
+    options->client.hard = options->client.hard && options->names_hard;
+    return setting_set_number(input);
+}
+
 static int parse_placement(const char *text, uint64_t *ret_value)
 {
     bool is_auto = strcmp(text, "auto") == 0;
@@ -165,6 +182,17 @@ static int set_noatime(const struct setting_input *input)
     return geteuid() == 0 ? pass_to_kernel(input) : 0;
 }
 
+static int refuse_owner(const struct setting_input *input)
+{
+    errmsg_set(
+        input->msg,
+        "files have their own owners. To give all of a client's files "
+        "to one user, see 'gabion client add --squash'; to show other "
+        "owners, make an ID-mapped bind mount of a mount with the option "
+        "allow_idmap");
+    return -EINVAL;
+}
+
 /* ------------------------------------------------------------------- tables */
 
 /* clang-format off */
@@ -175,11 +203,16 @@ static const struct setting conf_rows[] = {
         "/etc/gabion/" MOUNT_SOURCE_IDENTITY " if it is readable and a node "
         "is not on loopback. With 'none', only nodes on loopback that do "
         "not use TLS can be reached"),
-    SETTING_NUMBER("timeout", client.timeout_ms, setting_time,
-        1000, SETTING_TIME_MAX, "30s",
-        "fail a call if the cluster is unreachable for this long"),
-    SETTING_CHOICE("hard", client.hard, setting_bool, "no",
-        "retry calls without a time limit"),
+    { "timeout", set_timeout, "30s",
+      "fail a call if the cluster is unreachable for this long; giving it "
+      "without 'hard' selects a soft mount",
+      SETTING_INTEGER(SETTING_TARGET, client.timeout_ms, SETTING_TIME_MAX),
+      .type = &setting_time, .min = 1000, .max = SETTING_TIME_MAX },
+    { "hard", set_hard, "yes",
+      "retry calls without a time limit; giving it also makes the mount "
+      "command wait",
+      SETTING_INTEGER(SETTING_TARGET, client.hard, 1),
+      .type = &setting_bool, .max = UINT64_MAX },
     SETTING_OTHER("retry", set_retry, "TIME", "0",
         "retry mounting while the cluster is unreachable: minutes, a time such "
         "as 30s, or 'infinity'"),
@@ -187,8 +220,8 @@ static const struct setting conf_rows[] = {
         "apply changes locally in directories and files that no other mount "
         "uses; they are durable after a second, or by fsync"),
     SETTING_CHOICE("syncfs", syncfs, yes_no_auto, "auto",
-        "whether sync(1) saves this mount: 'auto' if that keeps its type, "
-        "'yes' also as fuseblk.gabion, which needs root and Linux 6.18"),
+        "whether 'sync -f' saves this mount; with 'yes' it also reports errors, "
+        "as fuseblk.gabion if need be, which takes root and Linux 6.18"),
     SETTING_CHOICE("allow_idmap", allow_idmap, yes_no_auto, "no",
         "allow ID-mapped bind mounts for containers, from Linux 6.12 on: "
         "'auto' if root mounts outside a container and not on an NFS server"),
@@ -235,8 +268,9 @@ static const struct setting mount_rows[] = {
         "read default options from FILE instead of " OPTIONS_DEFAULT_CONF),
     SETTING_TEXT("snapshot", client.snapshot, set_name, "NAME", NULL,
         "mount SUBDIR as it is in this snapshot, read-only"),
-    SETTING_CHOICE("respawn", respawn, setting_bool, "no",
-        "keep the mount, and start a new client process if one crashes"),
+    SETTING_WORD("nosharecache", nosharecache, true,
+        "use a client of its own, even if another mount of this machine shows "
+        "the same files"),
     SETTING_WORD("auto_unmount", auto_unmount, true,
         "remove the mount if its client dies and no other takes over"),
     SETTING_WORD("btime", btime, true,
@@ -259,6 +293,10 @@ static const struct setting mount_rows[] = {
     SETTING_WORD("soft", client.hard, false, NULL),
     SETTING_WORD("allow_other", allow_other, true, NULL),
     SETTING_WORD("remount", remount, true, NULL),
+    SETTING_WORD("nosymfollow", nosymfollow, true, NULL),
+    SETTING_WORD("symfollow", nosymfollow, false, NULL),
+    SETTING_OTHER("uid", refuse_owner, "ID", NULL, NULL),
+    SETTING_OTHER("gid", refuse_owner, "ID", NULL, NULL),
     SETTING_WORD("ro", client.read_only, true, NULL),
     SETTING_WORD("rw", client.read_only, false, NULL),
     SETTING_WORD("async", client.sync_data, false, NULL),
@@ -279,13 +317,15 @@ static const struct setting mount_rows[] = {
 };
 
 /* Accepted for mount(8)'s sake, like "x-*": fixed here, or meaningless for a
- * network filesystem. */
+ * network filesystem. Every mount now has what `respawn` used to select. */
 static const char *const ignored[] = {
     "default_permissions", "fsname", "subtype", "max_read", "user_id",
     "group_id", "defaults", "_netdev", "nofail", "auto", "noauto", "user",
     "nouser", "users", "nousers", "owner", "noowner", "group", "nogroup",
     "comment", "lazytime", "nolazytime", "mand", "nomand", "iversion",
-    "noiversion", "silent", "loud", "blksize",
+    "noiversion", "silent", "loud", "blksize", "respawn", "bg", "fg", "fail",
+    "helper", "uhelper", "nodirsync", "nosync", "shared", "rshared", "slave",
+    "rslave", "private", "rprivate", "unbindable", "runbindable",
 };
 /* clang-format on */
 
@@ -346,9 +386,8 @@ static int set_option(struct options *options,
     return rc;
 }
 
-/* As setting_find(), in both tables. */
-static const struct setting *find_setting(const char *name,
-                                          struct suggestion *near)
+const struct setting *option_list_find(const char *name,
+                                       struct suggestion *near)
 {
     const struct setting *setting = setting_find(&option_list_conf, name, near);
 
@@ -374,7 +413,7 @@ static int apply_option(struct options *options,
     if (*name == '\0' && value == NULL) {
         return 0; /* nothing between two commas */
     }
-    setting = find_setting(name, &near);
+    setting = option_list_find(name, &near);
     if (setting != NULL) {
         return set_option(options, setting, value, msg);
     }
@@ -435,7 +474,7 @@ int option_list_visit(const char *list,
         if (name == NULL) {
             return -ENOMEM;
         }
-        setting = find_setting(config_trim_in_place(name), NULL);
+        setting = option_list_find(config_trim_in_place(name), NULL);
         free(name);
         result = setting != NULL ? visit(context, setting, msg) : 0;
         rc = result != 0 ? result : rc;

@@ -20,6 +20,7 @@ MUST_CHECK int option_list_apply(struct options *options,
                                  struct errmsg *msg);
 
 struct setting;
+struct suggestion;
 
 /* Errors: any, described in `msg` */
 typedef int option_list_visitor(const void *context,
@@ -41,3 +42,7 @@ char *option_list_describe(const struct options *options);
 /* Append `text` to a comma-separated list on the heap, which may be NULL.
  * Errors: -ENOMEM */
 MUST_CHECK int option_list_append(char **list, const char *text);
+
+/* As setting_find(), in both tables. */
+const struct setting *option_list_find(const char *name,
+                                       struct suggestion *near);

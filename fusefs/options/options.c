@@ -74,7 +74,7 @@ int options_set_default_identity(struct options *options, const char *path)
                : -ENOMEM;
 }
 
-/* gabion-fstab-generator sets the variable in the units of fstab's lines. */
+/* The cover of a unit sets the variable (fusefs/unit/cover.h). */
 static int apply_environment(struct options *options, struct errmsg *msg)
 {
     const char *list = getenv("GABION_MOUNT_DEFAULTS"); /* NOLINT: one thread */
@@ -222,6 +222,7 @@ static int set_defaults(struct options *options)
         setting_init(&option_list_conf, options) != 0) {
         return -ENOMEM;
     }
+    options->names_hard = false;
     return setting_init(&option_list_mount, options);
 }
 
@@ -245,7 +246,13 @@ static int interpret(struct options *options,
     if (rc == 0) {
         rc = read_conf(options, arguments->conf_copy, msg);
     }
-    return rc != 0 ? rc : option_list_apply(options, list, NULL, msg);
+    if (rc == 0) {
+        rc = option_list_apply(options, list, NULL, msg);
+    }
+    /* A snapshot keeps the privileges that were removed after it was taken. */
+    return rc == 0 && options->client.snapshot != NULL
+               ? option_list_append(&options->mount_flags, "nosuid,nodev")
+               : rc;
 }
 
 int options_parse(struct options *options,

@@ -58,10 +58,12 @@ struct options {
     bool btime;
     bool auto_unmount;
     bool inotify;
-    bool respawn; /* start a new client after a crash */
-    bool fake;    /* check everything, mount nothing (mount -f) */
-    bool sloppy;  /* ignore unknown options (mount -s) */
-    bool remount; /* change the flags of an existing mount */
+    bool nosharecache;
+    bool nosymfollow;
+    bool names_hard; /* client.hard is not merely the default */
+    bool fake;       /* check everything, mount nothing (mount -f) */
+    bool sloppy;     /* ignore unknown options (mount -s) */
+    bool remount;    /* change the flags of an existing mount */
     bool wants_help;
     bool wants_version;
 };

@@ -1,5 +1,6 @@
 #include "fusefs/process/auto_unmount.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <unistd.h>
 
@@ -19,6 +20,7 @@ int auto_unmount_start(struct errmsg *msg)
     int ends[2];
     int rc;
 
+    assert(lifeline < 0);
     if (pipe(ends) == 0) { /* NOLINT(android-cloexec-pipe): it is inherited */
         lifeline = ends[1];
         rc = companion_spawn(name, ends, 1, NULL);
@@ -54,9 +56,10 @@ void auto_unmount_watch(const struct mountpoint_line *mount)
         fd_read_all(STDIN_FILENO, &unused, 1) != 0) {
         _exit(0);
     }
-    rc = mountpoint_locate(&mount);
-    if ((rc == 0 || rc == -EBUSY) && mountpoint_is_dead(mount.path)) {
-        _exit(mountpoint_detach(mount.path) ? 0 : 1);
-    }
+    /* Each turn finds the next of the mounts that shared the client. */
+    do {
+        rc = mountpoint_locate(&mount);
+    } while ((rc == 0 || rc == -EBUSY) && mountpoint_is_dead(mount.path) &&
+             mountpoint_detach(mount.path));
     _exit(0);
 }

@@ -2,7 +2,7 @@
  * processes that could serve it have ended.
  *
  * It waits for the end of a pipe. The other end is never closed, not even by
- * exec, so the parent of `respawn` and every successor inherit it.
+ * exec, so the mount's parent process and every successor inherit it.
  *
  * libfuse's own option does not do this job. It follows only the first client,
  * and fusermount3 3.14 probes the mount as root, which has no access to the

@@ -1,5 +1,6 @@
 #include "fusefs/process/daemon.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -16,6 +17,7 @@
 
 #include "common/fd_io.h"
 #include "common/log.h"
+#include "common/log_file.h"
 #include "fusefs/process/syslog_forwarder.h"
 #include "fusefs/system/mountpoint.h"
 
@@ -61,7 +63,7 @@ static void forward_signals(int report_fd, pid_t child)
         _exit(DAEMON_EXIT_MOUNT);
     }
     report[length] = '\0';
-    if (report[0] != 0) {
+    if (report[0] != 0 && report[1] != '\0') {
         (void)fprintf(stderr, "gabion-fusefs: %s\n", report + 1);
     }
     _exit(report[0]);
@@ -120,21 +122,12 @@ int daemon_start(struct daemon *daemon,
 
 int daemon_open_log(const char *path, struct errmsg *msg)
 {
-    int fd;
+    int rc = path != NULL ? log_file_open(path) : 0;
 
-    if (path == NULL) {
-        return 0;
-    }
-    fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
-    if (fd < 0) {
-        int rc = -errno;
-
+    if (rc != 0) {
         errmsg_set(msg, "cannot open log file %s: %s", path, err_text(rc));
-        return rc;
     }
-    (void)dup2(fd, STDERR_FILENO);
-    (void)close(fd);
-    return 0;
+    return rc;
 }
 
 /* Truncating a file waits for a busy disk, and a successor that waits loses the
@@ -195,6 +188,7 @@ static void send_report(struct daemon *daemon, int code, const char *text)
     char report[REPORT_MAX];
     size_t length = strnlen(text, sizeof report - 2);
 
+    assert(code >= 0 && code <= SCHAR_MAX); /* it is sent as one byte */
     report[0] = (char)code;
     memcpy(report + 1, text, length);
     if (daemon->report_fd >= 0) {
@@ -204,6 +198,11 @@ static void send_report(struct daemon *daemon, int code, const char *text)
         (void)close(daemon->report_fd);
         daemon->report_fd = -1;
     }
+}
+
+void daemon_report(struct daemon *daemon, int code)
+{
+    send_report(daemon, code, "");
 }
 
 static void leave_terminal(bool keeps_stderr)
@@ -226,8 +225,10 @@ static void leave_terminal(bool keeps_stderr)
 
 void daemon_detach(struct daemon *daemon, bool has_log_file)
 {
-    if (!daemon->foreground) {
+    if (!daemon->foreground && !daemon->is_successor) {
         leave_terminal(has_log_file);
+    }
+    if (!daemon->foreground) {
         (void)close(daemon->report_fd);
         daemon->report_fd = -1;
     }
@@ -248,6 +249,7 @@ static bool use_syslog(void)
 
 void daemon_ready(struct daemon *daemon, bool has_log_file)
 {
+    assert(!daemon->is_successor);
     if (!daemon->foreground) {
         leave_terminal(has_log_file || use_syslog());
         send_report(daemon, 0, "");
@@ -264,6 +266,7 @@ void daemon_resume(struct daemon *daemon, int report_fd, bool uses_syslog)
 
 void daemon_failed(struct daemon *daemon, int code, const char *text)
 {
+    assert(code != 0);
     /* Remove it first, because the caller may retry as soon as it has the
      * report. */
     remove_pid(daemon);

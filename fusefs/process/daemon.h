@@ -63,3 +63,6 @@ void daemon_ready(struct daemon *daemon, bool has_log_file);
  * with `code`. In the foreground, this process prints `text`; after a respawn,
  * it logs it. */
 void daemon_failed(struct daemon *daemon, int code, const char *text);
+
+/* Only let the parent exit with `code`, unless it has had a report. */
+void daemon_report(struct daemon *daemon, int code);

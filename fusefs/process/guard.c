@@ -1,11 +1,13 @@
 /* The guard's stdin is the client's /proc/PID/status. Its stdout is the
  * connection's file `abort`, which cannot affect a later connection that has
  * the same number, or else the FUSE device. Its stderr is the socket to the
- * parent, or closed. */
+ * parent. */
 #include "fusefs/process/guard.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/fuse.h>
 #include <poll.h>
 #include <signal.h>
@@ -15,6 +17,7 @@
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+#include <syslog.h>
 #include <unistd.h>
 
 #include "fusefs/ops/channel.h"
@@ -33,6 +36,9 @@
 /* How long it then keeps the session's marker: until the session would expire.
  */
 #define MARKER_MS 15000
+
+/* journald finds the unit of a message only while its sender exists. */
+#define LOGGED_MS 500
 
 /* The kernel numbers its requests in steps of two. The guard tries so many
  * numbers between two checks of the client, and gives up after some minutes. */
@@ -94,10 +100,11 @@ static int spawn(int target_fd, int parent_fd, int session_fd, pid_t *ret_guard)
     int n_fds = session_fd >= 0 ? 4 : 3;
     int rc;
 
+    assert(target_fd >= 0 && parent_fd >= 0);
     if (fds[0] < 0) {
         return -errno;
     }
-    rc = companion_spawn(name, fds, parent_fd >= 0 ? n_fds : 2, ret_guard);
+    rc = companion_spawn(name, fds, n_fds, ret_guard);
     (void)close(fds[0]);
     return rc;
 }
@@ -224,5 +231,14 @@ static void fail_requests(int device, int status_fd)
         fail_requests(STDOUT_FILENO, STDIN_FILENO);
         _exit(0);
     }
-    _exit(write(STDOUT_FILENO, "1", 1) == 1 ? 0 : 1);
+    if (write(STDOUT_FILENO, "1", 1) != 1) {
+        _exit(1);
+    }
+    (void)close_range(0, UINT_MAX, 0);
+    openlog(GUARD_NAME, LOG_PID, LOG_DAEMON);
+    syslog(LOG_ERR, "the mount has been disconnected, because its client and "
+                    "the parent of that have died; restart its unit, or mount "
+                    "it again");
+    (void)poll(NULL, 0, LOGGED_MS);
+    _exit(0);
 }

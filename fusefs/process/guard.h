@@ -18,10 +18,9 @@
 #define GUARD_NAME "gabion-guard"
 
 /* Start the guard of `device`, which serves `mount`. The mount's id is 0 if it
- * is unknown. Call from the main thread. Unless `parent_fd` is -1, the guard
- * leaves the connection to the process of `respawn` at the other end of that
- * socket, while that lives. It then also keeps `session_fd` (fs_session_fd();
- * -1: none) for the successor.
+ * is unknown. Call from the main thread. The guard leaves the connection to the
+ * parent at the other end of the socket `parent_fd`, while that lives. It also
+ * keeps `session_fd` (fs_session_fd(); -1: none) for the successor.
  *
  * Errors: those of open(2) and posix_spawn(3) */
 MUST_CHECK int guard_start(const struct mountpoint_line *mount,

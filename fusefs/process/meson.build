@@ -3,6 +3,7 @@ fusefs_sources += files(
   'daemon.c',
   'guard.c',
   'respawn.c',
+  'siblings.c',
   'succession.c',
   'syslog_forwarder.c',
 )

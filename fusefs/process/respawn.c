@@ -1,13 +1,16 @@
 #include "fusefs/process/respawn.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -27,29 +30,63 @@
  * kernel (fusefs/process/guard.h). It counts as dead after this long. */
 #define DYING_MS 1000
 
+/* A successor that does not serve after this long is replaced. The time doubles
+ * with each such successor, in case the machine is merely slow. */
+#define START_MS_MIN 10000
+#define START_MS_MAX 600000
+
 /* How many clients may try to save the changes of a mount that has ended. */
 #define LAST_CLIENTS_MAX 3u
 
-/* An announcement has the descriptors up to the ledger, then the program. */
+/* An announcement has the descriptors up to the ledger, then the program, then
+ * the lock of the journal. A parent of 0.6.0 never closes that one. */
 #define N_KEPT (SUCCESSION_LEDGER + 1)
 
-static_assert(N_KEPT < COMPANION_FDS_MAX, "an announcement is one message");
+static_assert(N_KEPT + 1 < COMPANION_FDS_MAX, "an announcement is one message");
 
 struct parent {
     struct succession *succession; /* borrowed; NULL: it only waits */
     int socket;
-    int program_fd; /* of the last client that has served; -1: none */
+    int program_fd;   /* of the last client that has served; -1: none */
+    int journal_lock; /* -1: none */
     pid_t client;
     bool has_served; /* `client` has been announced */
     bool is_stopping;
-    int status; /* of the last client, from waitpid(2) */
+    int64_t start_by_ms; /* for `client` to serve; 0: no limit */
+    bool has_hung;       /* it has missed that, and was killed */
+    int status;          /* of the last client, from waitpid(2) */
 };
+
+/* /proc may be that of an outer pid namespace, in which the process has another
+ * id. Returns 0 or less if it has none there. */
+static long id_in_proc(pid_t pid)
+{
+    int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
+    char text[512] = "";
+    const char *line;
+    int fd;
+
+    if (pidfd < 0) {
+        return errno == ESRCH ? 0 : pid;
+    }
+    (void)snprintf(text, sizeof text, "/proc/self/fdinfo/%d", pidfd);
+    fd = open(text, O_RDONLY | O_CLOEXEC);
+    memset(text, 0, sizeof text);
+    line = fd >= 0 && read(fd, text, sizeof text - 1) > 0
+               ? strstr(text, "\nPid:")
+               : NULL;
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    (void)close(pidfd);
+    return line != NULL ? strtol(line + strlen("\nPid:"), NULL, 10) : 0;
+}
 
 static int open_proc(pid_t pid, const char *name, int flags)
 {
     char path[64];
 
-    (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, name);
+    (void)snprintf(path, sizeof path, "/proc/%ld/%s", id_in_proc(pid), name);
     return open(path, flags | O_CLOEXEC);
 }
 
@@ -61,14 +98,13 @@ int respawn_announce(const struct succession *succession, pid_t pid)
     int *fds = message.fds;
     int rc;
 
-    if (succession->fds[SUCCESSION_PARENT] < 0) {
-        return 0;
+    for (enum succession_fd i = 0; i < N_KEPT; i++) {
+        assert(succession->fds[i] >= 0);
+        fds[i] = succession->fds[i];
     }
-    memcpy(fds, succession->fds, N_KEPT * sizeof *fds);
     fds[N_KEPT] = open_proc(pid, "exe", O_PATH);
-    if (fds[SUCCESSION_LEDGER] >= 0) {
-        message.n_fds = N_KEPT + (fds[N_KEPT] >= 0);
-    }
+    fds[N_KEPT + 1] = succession->journal_lock;
+    message.n_fds = N_KEPT + (fds[N_KEPT] < 0 ? 0 : 1 + (fds[N_KEPT + 1] >= 0));
     rc = companion_send(succession->fds[SUCCESSION_PARENT], &message);
     if (fds[N_KEPT] >= 0) {
         (void)close(fds[N_KEPT]);
@@ -85,7 +121,12 @@ static void keep_fds(struct parent *parent, const int *fds)
     if (parent->program_fd >= 0) {
         (void)close(parent->program_fd);
     }
+    if (parent->journal_lock >= 0) {
+        (void)close(parent->journal_lock);
+    }
     parent->program_fd = fds[N_KEPT];
+    parent->journal_lock = fds[N_KEPT + 1];
+    succession_learn_device(parent->succession);
 }
 
 static void read_announcements(struct parent *parent)
@@ -95,7 +136,8 @@ static void read_announcements(struct parent *parent)
     while (companion_receive(parent->socket, MSG_DONTWAIT, &message)) {
         parent->client = message.pid;
         parent->has_served = true;
-        if (parent->succession != NULL && message.n_fds > 0) {
+        parent->start_by_ms = 0;
+        if (parent->succession != NULL && message.n_fds >= N_KEPT) {
             keep_fds(parent, message.fds);
         }
         if (parent->is_stopping) {
@@ -149,6 +191,19 @@ static bool is_dying(pid_t pid)
     return is;
 }
 
+/* A process that waits for a request which no client has read can be killed. */
+static void kill_if_hung(struct parent *parent)
+{
+    if (parent->start_by_ms != 0 && clock_mono_ms() >= parent->start_by_ms) {
+        assert(!parent->has_served);
+        log_error("the new client does not start, and is replaced pid=%d",
+                  (int)parent->client);
+        (void)kill(parent->client, SIGKILL);
+        parent->start_by_ms = 0;
+        parent->has_hung = true;
+    }
+}
+
 /* The guards of earlier clients are children too, so a signal can come at any
  * time. */
 static void wait_for_client(struct parent *parent)
@@ -156,12 +211,14 @@ static void wait_for_client(struct parent *parent)
     int64_t dead_ms = 0;
     pid_t dying = 0;
 
+    assert(parent->client > 0); /* kill(2) would take it for a group */
     while (!reap_client(parent)) {
         int signal = await_signal(DYING_MS, true);
         pid_t checked = parent->client;
         bool has_failed = parent->succession != NULL && is_dying(checked);
 
         read_announcements(parent);
+        kill_if_hung(parent);
         if (signal > 0) {
             parent->is_stopping = true;
             (void)kill(parent->client, signal);
@@ -188,25 +245,12 @@ static void wait_for_client(struct parent *parent)
                                     : DAEMON_EXIT_MOUNT);
 }
 
-/* The child's program comes first, because the libraries of this one may have
- * been removed. */
-[[noreturn]] void respawn_become_waiter(int socket, pid_t child)
-{
-    char program[32];
-
-    (void)snprintf(program, sizeof program, "/proc/%d/exe", (int)child);
-    (void)dup2(socket, STDIN_FILENO);
-    (void)execl(program, RESPAWN_WAITER_NAME, NULL);
-    (void)execl("/proc/self/exe", RESPAWN_WAITER_NAME, NULL);
-    log_error("cannot wait for the new process error=\"%s\"", err_text(errno));
-    _exit(DAEMON_EXIT_MOUNT);
-}
-
 [[noreturn]] void respawn_run_waiter(void)
 {
     struct parent parent = { .socket = STDIN_FILENO };
 
     (void)pthread_setname_np(pthread_self(), RESPAWN_WAITER_NAME);
+    read_announcements(&parent);
     wait_for_client(&parent);
     exit_like_client(&parent);
 }
@@ -220,7 +264,8 @@ static int start_successor(struct parent *parent, unsigned n_failures)
     char kept[32];
 
     (void)snprintf(kept, sizeof kept, "/proc/self/fd/%d", parent->program_fd);
-    parent->has_served = false;
+    assert(parent->succession->fds[SUCCESSION_LEDGER] >= 0);
+    parent->has_served = parent->has_hung = false;
     return succession_spawn(
         parent->succession,
         n_failures % 2 == 0 ? kept : parent->succession->origin->program,
@@ -230,6 +275,7 @@ static int start_successor(struct parent *parent, unsigned n_failures)
 [[noreturn]] static void supervise(struct parent *parent)
 {
     int64_t pause_ms = PAUSE_MS_MIN;
+    int64_t start_ms = START_MS_MIN;
     unsigned n_failures = 0;
     unsigned n_last = 0;
 
@@ -249,12 +295,16 @@ static int start_successor(struct parent *parent, unsigned n_failures)
         int rc = start_successor(parent, n_failures);
 
         if (rc == 0) {
+            parent->start_by_ms = started_ms + start_ms;
             wait_for_client(parent);
         } else if (rc != -ENOMEM && rc != -EAGAIN) {
             parent->status = W_EXITCODE(DAEMON_EXIT_MOUNT, 0);
         }
         n_failures =
             parent->has_served ? 0 : n_failures + !WIFSIGNALED(parent->status);
+        start_ms = parent->has_hung ? backoff_next(start_ms, 0, START_MS_MAX)
+                   : parent->has_served ? START_MS_MIN
+                                        : start_ms;
         pause_ms = clock_mono_ms() - started_ms >= PAUSE_MS_MAX ||
                            (parent->has_served && parent->status == SIGKILL)
                        ? PAUSE_MS_MIN
@@ -268,10 +318,14 @@ int respawn_start(struct daemon *daemon,
                   bool has_log_file,
                   struct errmsg *msg)
 {
-    struct parent parent = { .succession = succession, .program_fd = -1 };
-    int rc =
-        succession_new_socket(succession, SUCCESSION_PARENT, &parent.socket);
+    struct parent parent = { .succession = succession,
+                             .program_fd = -1,
+                             .journal_lock = -1 };
+    int rc;
 
+    assert(succession->fds[SUCCESSION_LEDGER] < 0);
+    succession_close_fd(succession, SUCCESSION_PARENT); /* to a mere waiter */
+    rc = succession_new_socket(succession, SUCCESSION_PARENT, &parent.socket);
     if (rc == 0) {
         (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
         parent.client = fork();
@@ -284,7 +338,9 @@ int respawn_start(struct daemon *daemon,
     if (parent.client > 0) {
         (void)pthread_setname_np(pthread_self(), "gabion-respawn");
         (void)fuseblk_pin_namespace();
-        daemon_detach(daemon, has_log_file);
+        daemon_detach(daemon, has_log_file); /* it closes the peer */
+        succession->fds[SUCCESSION_PEER] = -1;
+        succession_close_fd(succession, SUCCESSION_STATE);
         supervise(&parent);
     }
     (void)close(parent.socket);

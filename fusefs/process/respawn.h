@@ -2,17 +2,17 @@
  * SIGTERM and SIGHUP, which must be blocked, to the process that serves, and
  * exits with that.
  *
- * With the option `respawn` it keeps the FUSE device open, and starts a
- * successor when a signal kills the client. Without it, a mount in the
- * foreground gets such a parent at its first upgrade, because its command must
- * not end. */
+ * It keeps the FUSE device and the ledger open, and starts a successor when a
+ * signal kills the client, or when a successor hangs before it serves. */
 #pragma once
 
 #include "common/err.h"
 #include "fusefs/process/daemon.h"
 #include "fusefs/process/succession.h"
 
-/* argv[0] of a parent without `respawn`. Its stdin is its socket. */
+/* When a mount of 0.6.0 in the foreground is upgraded and has no parent, its
+ * process executes the new program with this as argv[0], because its command
+ * must not end. That process only waits. Its stdin is its socket. */
 #define RESPAWN_WAITER_NAME "gabion-parent"
 
 /* Fork, before any thread is started, and return in the child.
@@ -22,13 +22,9 @@ MUST_CHECK int respawn_start(struct daemon *daemon,
                              bool has_log_file,
                              struct errmsg *msg);
 
-/* Notify the parent, if it exists, that the process `pid` serves from now on,
+/* Notify the parent that the process `pid` serves from now on,
  * with the descriptors of `succession`. Errors: those of sendmsg(2) */
 MUST_CHECK int respawn_announce(const struct succession *succession, pid_t pid);
 
-/* Replace this process by a parent without `respawn`. `child` has been
- * announced on the other end of `socket`. */
-[[noreturn]] void respawn_become_waiter(int socket, pid_t child);
-
-/* The main function of that parent. */
+/* The main function of RESPAWN_WAITER_NAME. */
 [[noreturn]] void respawn_run_waiter(void);

@@ -1,5 +1,6 @@
 #include "fusefs/process/succession.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -11,18 +12,25 @@
 #include <stdlib.h>
 #include <sys/auxv.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "common/fd_io.h"
+#include "fusefs/options/changes.h"
 #include "fusefs/options/options.h"
+#include "fusefs/system/path_walk.h"
 
 #include "client/ledger/ledger.h"
 
 /* Earlier releases refuse this option, and so never mount a second time. */
 #define OPTION "--take-over="
+
+/* A ledger has twice the room that its pieces can take (file_record.c). */
+#define LEDGER_FILE_SIZE_MIN ((size_t)1 << 30)
 
 /* The path keeps its symbolic links, which an upgrade may change. */
 static void begin_origin(struct succession *succession)
@@ -61,7 +69,8 @@ int succession_init(struct succession *succession,
                     char **argv,
                     struct errmsg *msg)
 {
-    *succession = (struct succession){ .argc = argc, .argv = argv };
+    *succession =
+        (struct succession){ .journal_lock = -1, .argc = argc, .argv = argv };
     for (size_t i = 0; i < SUCCESSION_N_FDS; i++) {
         succession->fds[i] = -1;
     }
@@ -160,14 +169,26 @@ int succession_parse_options(struct succession *succession,
                              struct errmsg *msg)
 {
     bool is_first = !succession->is_successor;
-    int rc = options_parse_in(options,
-                              is_first ? NULL : succession->origin->directory,
-                              NULL, succession->argc, succession->argv, msg);
+    const char *directory = is_first ? NULL : succession->origin->directory;
+    int rc = options_parse_in(options, directory, is_first ? NULL : "/dev/null",
+                              succession->argc, succession->argv, msg);
 
-    if (rc == 0 && is_first && options->respawn) {
-        keep_conf(succession, options_conf_path(options));
-    } else if (rc != 0 && !is_first && succession->fds[SUCCESSION_PEER] < 0) {
+    if (is_first) {
+        if (rc == 0) {
+            keep_conf(succession, options_conf_path(options));
+        }
+    } else if (succession_would_wait(succession, options_conf_path(options))) {
         rc = parse_with_kept_conf(succession, options, msg);
+    } else {
+        options_clear(options);
+        rc = options_parse_in(options, directory, NULL, succession->argc,
+                              succession->argv, msg);
+        if (rc != 0 && succession->fds[SUCCESSION_PEER] < 0) {
+            rc = parse_with_kept_conf(succession, options, msg);
+        }
+    }
+    if (rc == 0) {
+        rc = changes_apply(options, succession->origin->changed_options, msg);
     }
     return rc != 0 ? rc : apply_default_identity(succession, options, msg);
 }
@@ -181,16 +202,19 @@ void succession_close_fd(struct succession *succession,
     }
 }
 
-/* Whether a memfd can grow to this size. RLIMIT_FSIZE applies to it. */
-static bool allow_size(size_t size)
+/* RLIMIT_FSIZE applies to a memfd. Raise it as far as a ledger can grow, and
+ * return whether it allows one. */
+static bool allow_ledger(void)
 {
     struct rlimit limit;
 
-    if (getrlimit(RLIMIT_FSIZE, &limit) != 0 || limit.rlim_cur >= size) {
+    if (getrlimit(RLIMIT_FSIZE, &limit) != 0 ||
+        limit.rlim_cur >= ledger_capacity()) {
         return true;
     }
-    limit.rlim_cur = size;
-    return setrlimit(RLIMIT_FSIZE, &limit) == 0;
+    limit.rlim_cur = MIN(limit.rlim_max, ledger_capacity());
+    return setrlimit(RLIMIT_FSIZE, &limit) == 0 &&
+           limit.rlim_cur >= MIN(ledger_capacity(), LEDGER_FILE_SIZE_MIN);
 }
 
 /* Anonymous memory is no file that grows. Only root gets a descriptor of it.
@@ -215,7 +239,7 @@ static int open_anonymous(size_t size)
 
 int succession_new_file(struct succession *succession, enum succession_fd which)
 {
-    if (which == SUCCESSION_LEDGER && !allow_size(ledger_capacity())) {
+    if (which == SUCCESSION_LEDGER && !allow_ledger()) {
         succession->fds[which] = open_anonymous(ledger_capacity());
         return succession->fds[which] >= 0 ? 0 : -EFBIG;
     }
@@ -229,6 +253,7 @@ int succession_new_socket(struct succession *succession,
 {
     int pair[2];
 
+    assert(succession->fds[which] < 0);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) {
         return -errno;
     }
@@ -267,6 +292,79 @@ void *succession_read(int fd,
     return message;
 }
 
+void succession_learn_device(struct succession *succession)
+{
+    struct arena arena = { 0 };
+    const Gabion__MountOrigin *origin =
+        succession_read(succession->fds[SUCCESSION_ORIGIN],
+                        &gabion__mount_origin__descriptor, &arena);
+
+    if (origin != NULL) {
+        succession->origin->device_major = origin->device_major;
+        succession->origin->device_minor = origin->device_minor;
+    }
+    arena_close(&arena);
+}
+
+static bool is_in_mount(const struct succession *succession, const char *path)
+{
+    const Gabion__MountOrigin *origin = succession->origin;
+
+    return path != NULL &&
+           path_walk_enters(
+               path, makedev(origin->device_major, origin->device_minor));
+}
+
+bool succession_would_wait(const struct succession *succession,
+                           const char *path)
+{
+    assert(succession->is_successor);
+    return succession->fds[SUCCESSION_PEER] < 0 &&
+           is_in_mount(succession, path);
+}
+
+/* Remove the paths into the mount from a variable such as LD_LIBRARY_PATH.
+ * Returns NULL if it has no others. */
+static char *clean_variable(const struct succession *succession,
+                            char *variable,
+                            struct arena *arena)
+{
+    char *rest = arena_strdup(arena, variable);
+    const char *name = strsep(&rest, "=");
+    char *kept = NULL;
+    bool is_changed = false;
+
+    while (rest != NULL) {
+        const char *path = strsep(&rest, ":");
+
+        if (path[0] == '/' && is_in_mount(succession, path)) {
+            is_changed = true;
+        } else {
+            kept = arena_printf(arena, "%s%c%s", kept != NULL ? kept : name,
+                                kept != NULL ? ':' : '=', path);
+        }
+    }
+    return is_changed ? kept : variable;
+}
+
+static char **clean_environment(const struct succession *succession,
+                                struct arena *arena)
+{
+    size_t n = 0;
+    char **variables;
+
+    while (environ[n] != NULL) {
+        n++;
+    }
+    variables = ARENA_NEW(arena, char *, n + 1);
+    n = 0;
+    for (char **variable = environ; *variable != NULL; variable++) {
+        variables[n] = clean_variable(succession, *variable, arena);
+        n += variables[n] != NULL;
+    }
+    return variables;
+}
+
 /* The successor also inherits the pipe of fusefs/process/auto_unmount.h. */
 int succession_spawn(const struct succession *succession,
                      const char *program,
@@ -279,6 +377,8 @@ int succession_spawn(const struct succession *succession,
     sigset_t none;
     int rc = 0;
 
+    assert(succession->fds[SUCCESSION_DEVICE] >= 0 &&
+           succession->fds[SUCCESSION_ORIGIN] >= 0);
     memcpy(argv + 1, succession->argv, (size_t)succession->argc * sizeof *argv);
     argv[0] = argv[1];
     argv[1] = arena_strdup(&arena, OPTION);
@@ -295,7 +395,8 @@ int succession_spawn(const struct succession *succession,
         rc = fd >= 0 ? posix_spawn_file_actions_adddup2(&files, fd, fd) : 0;
     }
     if (rc == 0) {
-        rc = posix_spawn(ret_pid, program, &files, &attr, argv, environ);
+        rc = posix_spawn(ret_pid, program, &files, &attr, argv,
+                         clean_environment(succession, &arena));
     }
     (void)posix_spawn_file_actions_destroy(&files);
     (void)posix_spawnattr_destroy(&attr);

@@ -22,6 +22,9 @@ enum succession_fd {
 
 struct succession {
     int fds[SUCCESSION_N_FDS] RECOVERED; /* -1: none */
+    /* Borrowed, or -1: ledger_journal_lock(). The parent holds a copy, so that
+     * no other mount replays the journal between two clients. */
+    _Atomic int journal_lock REBUILT;
     int argc REBUILT;
     char **argv REBUILT; /* borrowed: those of the first process */
     Gabion__MountOrigin *origin REBUILT; /* in `arena` */
@@ -59,7 +62,16 @@ void *succession_read(int fd,
                       const ProtobufCMessageDescriptor *type,
                       struct arena *arena);
 
-/* Start a successor with these descriptors, in a process group of its own.
+/* For the parent: add the mount's device to `origin`, from its descriptor. */
+void succession_learn_device(struct succession *succession);
+
+/* Whether opening `path`, which may be NULL, would send a request to the mount
+ * while no process serves it. */
+bool succession_would_wait(const struct succession *succession,
+                           const char *path);
+
+/* Start a successor with these descriptors, in a process group of its own. Its
+ * environment has no path that leads into the mount.
  * Errors: those of posix_spawn(3) */
 MUST_CHECK int succession_spawn(const struct succession *succession,
                                 const char *program,

@@ -1,5 +1,6 @@
 fusefs_sources += files(
   'sleep_gate.c',
   'sleep_hold.c',
+  'sleep_notice.c',
   'sleep_watch.c',
 )

@@ -5,6 +5,7 @@
 #include <linux/fuse.h>
 #include <linux/loop.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
@@ -57,6 +58,11 @@ static int read_init(int device, struct fuse_init_in *ret_init)
     return rc;
 }
 
+bool fuseblk_gets_syncfs(uint32_t minor)
+{
+    return minor >= FUSEBLK_SYNCS_MINOR;
+}
+
 int fuseblk_is_needed(bool *ret_is_needed, struct errmsg *msg)
 {
     struct fuse_init_in init = { 0 };
@@ -71,7 +77,7 @@ int fuseblk_is_needed(bool *ret_is_needed, struct errmsg *msg)
                    rc == -EPERM ? "that needs a mount by root" : err_text(rc));
         return rc;
     }
-    if (init.minor < FUSEBLK_SYNCS_MINOR) {
+    if (!fuseblk_gets_syncfs(init.minor)) {
         errmsg_set(msg, "that needs Linux 6.18 or later");
         return -EOPNOTSUPP;
     }
@@ -149,6 +155,20 @@ static int open_loop(unsigned wanted, char ret_path[LOOP_PATH_SIZE])
         (void)close(control);
     }
     return fd;
+}
+
+bool fuseblk_stays_busy(unsigned number)
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof path, "/sys/block/loop%u/loop", number);
+    for (unsigned i = 0; i < LOOP_ATTEMPTS_MAX; i++) {
+        if (access(path, F_OK) != 0) {
+            return false;
+        }
+        (void)nanosleep(&loop_pause, NULL);
+    }
+    return true;
 }
 
 void fuseblk_remove(unsigned number)
@@ -258,6 +278,40 @@ int fuseblk_init(struct fuseblk *blk,
     return rc;
 }
 
+int fuseblk_find_number(unsigned major, unsigned minor, unsigned *ret_number)
+{
+    char path[64];
+    char target[PATH_MAX] = "";
+    const char *name;
+
+    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u", major, minor);
+    name = readlink(path, target, sizeof target - 1) > 0
+               ? strstr(target, "/loop")
+               : NULL;
+    if (name == NULL) {
+        return -ENODEV;
+    }
+    *ret_number = (unsigned)strtoul(name + strlen("/loop"), NULL, 10);
+    return 0;
+}
+
+int fuseblk_init_again(struct fuseblk *blk,
+                       unsigned number,
+                       const char *source,
+                       const char *subdir)
+{
+    char device[LOOP_PATH_SIZE];
+    int rc = set_source(blk, source, subdir);
+
+    blk->old_cwd_fd = blk->device_fd = -1;
+    (void)snprintf(device, sizeof device, "/dev/loop%u", number);
+    rc = rc != 0 ? rc : link_source(blk, device);
+    if (rc != 0) {
+        fuseblk_close(blk);
+    }
+    return rc;
+}
+
 void fuseblk_close(struct fuseblk *blk)
 {
     if (blk->old_cwd_fd >= 0) {
@@ -267,5 +321,7 @@ void fuseblk_close(struct fuseblk *blk)
         }
         (void)close(blk->old_cwd_fd);
     }
-    (void)close(blk->device_fd);
+    if (blk->device_fd >= 0) {
+        (void)close(blk->device_fd);
+    }
 }

@@ -20,6 +20,9 @@ struct fuseblk {
     int old_cwd_fd;
 };
 
+/* Whether a kernel with this minor version of the protocol is one of those. */
+bool fuseblk_gets_syncfs(uint32_t minor);
+
 /* Find out whether only a fuseblk mount receives FUSE_SYNCFS on this kernel.
  * Errors, described in `msg`: no mount of this process would receive it */
 MUST_CHECK int fuseblk_is_needed(bool *ret_is_needed, struct errmsg *msg);
@@ -27,6 +30,9 @@ MUST_CHECK int fuseblk_is_needed(bool *ret_is_needed, struct errmsg *msg);
 /* The number of the loop device for the option `stable_device`. It is the same
  * on every machine and in every release. */
 unsigned fuseblk_stable_number(uint64_t cluster, const char *mountpoint);
+
+/* Whether a filesystem has that device. Waits for one that is ending. */
+bool fuseblk_stays_busy(unsigned number);
 
 /* Remove that device unless it stays in use, so that the kernel does not give
  * it to another program as a free one. */
@@ -42,6 +48,18 @@ MUST_CHECK int fuseblk_init(struct fuseblk *blk,
                             const char *source,
                             const char *subdir,
                             struct errmsg *msg);
+
+/* The number of the loop device with that device number. Errors: -ENODEV */
+MUST_CHECK int fuseblk_find_number(unsigned major,
+                                   unsigned minor,
+                                   unsigned *ret_number);
+
+/* As fuseblk_init(), for another mount of the filesystem that has the device.
+ * Errors: -ENAMETOOLONG; those of mountpoint_open_private() */
+MUST_CHECK int fuseblk_init_again(struct fuseblk *blk,
+                                  unsigned number,
+                                  const char *source,
+                                  const char *subdir);
 
 /* Call after the attempt to mount. */
 void fuseblk_close(struct fuseblk *blk);

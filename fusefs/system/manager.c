@@ -1,5 +1,6 @@
 #include "fusefs/system/manager.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,21 +22,38 @@ bool manager_is_available(void)
     return geteuid() == 0 && sd_booted() > 0;
 }
 
+static int connect_to(const char *address, sd_bus **ret_bus)
+{
+    int rc = sd_bus_new(ret_bus);
+
+    rc = rc < 0 ? rc : sd_bus_set_address(*ret_bus, address);
+    return rc < 0 ? rc : sd_bus_start(*ret_bus);
+}
+
 int manager_connect(int64_t timeout_ms, struct sd_bus **ret_bus)
 {
     int rc;
 
     *ret_bus = NULL;
-    if (geteuid() == 0) {
-        rc = sd_bus_new(ret_bus);
-        rc = rc < 0 ? rc : sd_bus_set_address(*ret_bus, PRIVATE_ADDRESS);
-        rc = rc < 0 ? rc : sd_bus_start(*ret_bus);
-    } else {
-        rc = sd_bus_open_system(ret_bus);
-    }
+    rc = geteuid() == 0 ? connect_to(PRIVATE_ADDRESS, ret_bus)
+                        : sd_bus_open_system(ret_bus);
     rc = rc < 0 ? rc
                 : sd_bus_set_method_call_timeout(*ret_bus,
                                                  (uint64_t)timeout_ms * 1000);
+    return rc < 0 ? rc : 0;
+}
+
+/* user@.service gives every user this runtime directory. */
+int manager_connect_user(struct sd_bus **ret_bus)
+{
+    char address[64];
+    int rc;
+
+    *ret_bus = NULL;
+    (void)snprintf(address, sizeof address,
+                   "unix:path=/run/user/%u/systemd/private",
+                   (unsigned)geteuid());
+    rc = connect_to(address, ret_bus);
     return rc < 0 ? rc : 0;
 }
 
@@ -66,20 +84,49 @@ static bool await_handshake(sd_bus *bus)
     return rc > 0;
 }
 
+int manager_connect_briefly(struct sd_bus **ret_bus)
+{
+    int rc = manager_connect(QUERY_MS, ret_bus);
+
+    return rc != 0 || await_handshake(*ret_bus) ? rc : -ETIMEDOUT;
+}
+
+enum manager_state manager_get_state(void)
+{
+    static const char *const names[] = {
+        [MANAGER_INITIALIZING] = "initializing",
+        [MANAGER_STARTING] = "starting",
+        [MANAGER_STOPPING] = "stopping",
+    };
+    enum manager_state state = MANAGER_UNKNOWN;
+    sd_bus *bus = NULL;
+    char *name = NULL;
+
+    if (sd_booted() > 0 && manager_connect_briefly(&bus) == 0 &&
+        sd_bus_get_property_string(bus, MANAGER_NAME, MANAGER_PATH,
+                                   MANAGER_INTERFACE, "SystemState", NULL,
+                                   &name) >= 0) {
+        state = MANAGER_RUNNING;
+        for (unsigned i = 0; i < sizeof names / sizeof *names; i++) {
+            if (names[i] != NULL && strcmp(name, names[i]) == 0) {
+                state = (enum manager_state)i;
+            }
+        }
+    }
+    free(name);
+    (void)sd_bus_close_unref(bus);
+    return state == MANAGER_UNKNOWN && is_in_last_phase() ? MANAGER_STOPPING
+                                                          : state;
+}
+
 bool manager_is_stopping(void)
 {
-    sd_bus *bus = NULL;
-    char *state = NULL;
-    bool is = sd_booted() > 0 && manager_connect(QUERY_MS, &bus) == 0 &&
-              await_handshake(bus) &&
-              sd_bus_get_property_string(bus, MANAGER_NAME, MANAGER_PATH,
-                                         MANAGER_INTERFACE, "SystemState", NULL,
-                                         &state) >= 0 &&
-              strcmp(state, "stopping") == 0;
+    return manager_get_state() == MANAGER_STOPPING;
+}
 
-    free(state);
-    (void)sd_bus_close_unref(bus);
-    return is || is_in_last_phase();
+void manager_notify_ready(void)
+{
+    (void)sd_notify(0, "READY=1");
 }
 
 bool manager_is_in_unit(uint32_t tid, const char *prefix)
@@ -92,13 +139,13 @@ bool manager_is_in_unit(uint32_t tid, const char *prefix)
     return is;
 }
 
-/* The name of this process's unit if it has that suffix, or NULL. The caller
+/* The name of the process's unit if it has that suffix, or NULL. The caller
  * frees it. */
-static char *own_unit(const char *suffix)
+static char *unit_of(pid_t pid, const char *suffix)
 {
     char *unit = NULL;
     const char *dot =
-        sd_pid_get_unit(0, &unit) >= 0 ? strrchr(unit, '.') : NULL;
+        sd_pid_get_unit(pid, &unit) >= 0 ? strrchr(unit, '.') : NULL;
 
     if (dot != NULL && strcmp(dot, suffix) == 0) {
         return unit;
@@ -107,18 +154,28 @@ static char *own_unit(const char *suffix)
     return NULL;
 }
 
-bool manager_is_in_mount_unit(void)
+static bool is_in_kind(pid_t pid, const char *suffix)
 {
-    char *unit = own_unit(".mount");
+    char *unit = unit_of(pid, suffix);
     bool is = unit != NULL;
 
     free(unit);
     return is;
 }
 
+bool manager_is_in_mount_unit(void)
+{
+    return is_in_kind(0, ".mount");
+}
+
+bool manager_is_in_service(pid_t pid)
+{
+    return is_in_kind(pid, ".service");
+}
+
 bool manager_is_in_forking_service(void)
 {
-    char *unit = own_unit(".service");
+    char *unit = unit_of(0, ".service");
     sd_bus *bus = NULL;
     char *path = NULL;
     char *type = NULL;

@@ -21,8 +21,10 @@
 #include <linux/mount.h>
 #endif
 
+#include "common/array.h"
 #include "common/config.h"
 #include "common/log.h"
+#include "common/text/path.h"
 
 #define FUSE_DEVICE        "/dev/fuse"
 #define FUSE_DEVICE_NUMBER makedev(10, 229)
@@ -88,8 +90,7 @@ bool mountpoint_is_bound(const struct mountpoint_line *mount, const char *path)
         return false;
     }
     while (!is_found && mountpoint_read_line(file, &parsed)) {
-        is_found = parsed.device_major == mount->device_major &&
-                   parsed.device_minor == mount->device_minor &&
+        is_found = mountpoint_is_same_filesystem(&parsed, mount) &&
                    strcmp(parsed.root + 1, path) == 0;
     }
     (void)fclose(file);
@@ -99,11 +100,10 @@ bool mountpoint_is_bound(const struct mountpoint_line *mount, const char *path)
 static bool is_same_mount(const struct mountpoint_line *a,
                           const struct mountpoint_line *b)
 {
-    return a->id == b->id && a->device_major == b->device_major &&
-           a->device_minor == b->device_minor;
+    return a->id == b->id && mountpoint_is_same_filesystem(a, b);
 }
 
-static bool is_reachable(const struct mountpoint_line *mount)
+bool mountpoint_is_reachable(const struct mountpoint_line *mount)
 {
     struct statx root;
 
@@ -114,8 +114,9 @@ static bool is_reachable(const struct mountpoint_line *mount)
            root.stx_dev_minor == mount->device_minor;
 }
 
-int mountpoint_update(struct mountpoint_line *mount)
+static int update(struct mountpoint_line *mount)
 {
+    bool is_shared = mount->is_shared;
     FILE *file = fopen(MOUNTPOINT_TABLE, "re");
     struct mountpoint_line parsed;
     bool is_attached = false;
@@ -127,6 +128,7 @@ int mountpoint_update(struct mountpoint_line *mount)
     while (mountpoint_read_line(file, &parsed)) {
         if (is_same_mount(&parsed, mount)) {
             *mount = parsed;
+            mount->is_shared = is_shared;
             is_attached = true;
         } else if (parsed.parent_id == mount->id) {
             has_children = true;
@@ -139,19 +141,118 @@ int mountpoint_update(struct mountpoint_line *mount)
     return has_children ? -EBUSY : 0;
 }
 
+int mountpoint_list(const struct mountpoint_line *like,
+                    struct mountpoint_line **ret_lines,
+                    size_t *ret_n)
+{
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
+    struct mountpoint_line parsed;
+    int rc = 0;
+
+    *ret_lines = NULL;
+    *ret_n = 0;
+    if (file == NULL) {
+        return -errno;
+    }
+    while (rc == 0 && mountpoint_read_line(file, &parsed)) {
+        if (mountpoint_is_gabion(&parsed) &&
+            (like == NULL || mountpoint_is_same_filesystem(like, &parsed))) {
+            rc = ARRAY_GROW(ret_lines, *ret_n);
+            if (rc == 0) {
+                (*ret_lines)[(*ret_n)++] = parsed;
+            }
+        }
+    }
+    (void)fclose(file);
+    return rc;
+}
+
+int mountpoint_update(struct mountpoint_line *mount)
+{
+    struct mountpoint_line *others = NULL;
+    size_t n;
+    int rc = update(mount);
+
+    if (rc == -ENOENT && mount->is_shared &&
+        mountpoint_list(mount, &others, &n) == 0 && n > 0) {
+        mount->id = others[0].id;
+        rc = update(mount);
+    }
+    free(others);
+    return rc;
+}
+
 int mountpoint_locate(struct mountpoint_line *mount)
 {
     int rc = mountpoint_update(mount);
 
-    return (rc == 0 || rc == -EBUSY) && !is_reachable(mount) ? -ENOENT : rc;
+    return (rc == 0 || rc == -EBUSY) && !mountpoint_is_reachable(mount)
+               ? -ENOENT
+               : rc;
 }
 
-void mountpoint_set_read_only(const char *path)
+int mountpoint_restrict(const char *path, uint64_t attributes)
 {
-    struct mount_attr attr = { .attr_set = MOUNT_ATTR_RDONLY };
+    struct mount_attr attr = { .attr_set = attributes };
 
-    (void)syscall(SYS_mount_setattr, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, &attr,
-                  sizeof attr);
+    return syscall(SYS_mount_setattr, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW,
+                   &attr, sizeof attr) == 0
+               ? 0
+               : -errno;
+}
+
+/* ---------------------------------------------------- the directory below it
+ */
+
+/* Returns the last component. */
+static const char *split(const char *path, char ret_parent[PATH_MAX])
+{
+    const char *name = strrchr(path, '/') + 1;
+
+    (void)snprintf(ret_parent, PATH_MAX, "%.*s", (int)(name - path), path);
+    return name;
+}
+
+/* A copy of the outer mount has none of the mounts below it. */
+int mountpoint_open_bare(const char *path)
+{
+    char parent[PATH_MAX];
+    const char *name = split(path, parent);
+    int outer = (int)syscall(SYS_open_tree, AT_FDCWD, parent,
+                             OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+    int dir = outer >= 0
+                  ? openat(outer, name,
+                           O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+                  : -1;
+
+    dir = dir >= 0 ? dir : -errno;
+    if (outer >= 0) {
+        (void)close(outer);
+    }
+    return dir;
+}
+
+/* A lookup of the path could wait for a cluster. */
+unsigned mountpoint_find_local_parent(const char *path)
+{
+    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
+    struct mountpoint_line parsed;
+    size_t longest = 0;
+    unsigned id = 0;
+
+    if (file == NULL) {
+        return 0;
+    }
+    while (mountpoint_read_line(file, &parsed)) {
+        if (strlen(parsed.path) >= longest && strcmp(parsed.path, path) != 0 &&
+            path_is_within(path, parsed.path)) {
+            longest = strlen(parsed.path);
+            id = strncmp(parsed.type, "fuse", strlen("fuse")) != 0 ? parsed.id
+                                                                   : 0;
+        }
+    }
+    (void)fclose(file);
+    return id;
 }
 
 /* ------------------------------------------------------------------- checks */
@@ -161,6 +262,14 @@ static bool is_mounted(const char *path)
     struct mountpoint_line mount;
 
     return mountpoint_find(path, &mount) == 0 && mountpoint_is_gabion(&mount);
+}
+
+bool mountpoint_is_covered(const char *path)
+{
+    struct mountpoint_line mount;
+
+    return mountpoint_find(path, &mount) == 0 &&
+           strcmp(mount.type, MOUNTPOINT_COVER_TYPE) == 0;
 }
 
 /* Exit with 0 if the mount is dead. The kernel never caches statfs(2). */
@@ -184,7 +293,8 @@ static bool is_mounted(const char *path)
 /* Only a fatal signal ends a FUSE request, so a child process makes it. */
 bool mountpoint_is_dead(const char *path)
 {
-    pid_t child = is_mounted(path) ? _Fork() : -1;
+    pid_t child =
+        is_mounted(path) || mountpoint_is_covered(path) ? _Fork() : -1;
     int status = -1;
 
     if (child == 0) {
@@ -215,11 +325,18 @@ static char *resolve(const char *path)
 
 bool mountpoint_has_entries(const char *path)
 {
-    DIR *dir = is_mounted(path) ? NULL : opendir(path);
+    int bare = is_mounted(path) ? -1
+               : mountpoint_is_covered(path)
+                   ? mountpoint_open_bare(path)
+                   : open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *dir = bare >= 0 ? fdopendir(bare) : NULL;
     const struct dirent *entry;
     bool has = false;
 
     if (dir == NULL) {
+        if (bare >= 0) {
+            (void)close(bare);
+        }
         return false;
     }
     /* No other thread has the stream. */
@@ -305,7 +422,7 @@ void mountpoint_explain_used(const char *path, struct errmsg *msg)
     errmsg_set(
         msg,
         "mountpoint %s: another client has already served this descriptor; "
-        "mount a new one, and use -o respawn to survive crashes",
+        "mount a new one",
         path);
 }
 
@@ -376,28 +493,6 @@ bool mountpoint_detach(const char *path)
            mountpoint_run(program, lazy, path);
 }
 
-void mountpoint_set_readahead(const char *path, unsigned kib)
-{
-    struct mountpoint_line mount = { 0 };
-    char name[128];
-    int fd;
-
-    if (mountpoint_find(path, &mount) != 0) {
-        return;
-    }
-    (void)snprintf(name, sizeof name, "/sys/class/bdi/%u:%u%s/read_ahead_kb",
-                   mount.device_major, mount.device_minor,
-                   mount.device_major != 0 ? "-fuseblk" : "");
-    fd = open(name, O_WRONLY | O_CLOEXEC);
-    if (fd < 0 || dprintf(fd, "%u", kib) < 0) {
-        log_debug("cannot set the kernel's read-ahead file=%s error=%s", name,
-                  err_text(errno));
-    }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-}
-
 int mountpoint_open_private(const char *type, const char *const *options)
 {
     int context = (int)syscall(SYS_fsopen, type, FSOPEN_CLOEXEC);
@@ -407,7 +502,9 @@ int mountpoint_open_private(const char *type, const char *const *options)
         return -errno;
     }
     for (; rc == 0 && options != NULL && *options != NULL; options += 2) {
-        rc = (int)syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING,
+        rc = (int)syscall(SYS_fsconfig, context,
+                          options[1] != NULL ? FSCONFIG_SET_STRING
+                                             : FSCONFIG_SET_FLAG,
                           options[0], options[1], 0);
     }
     rc = rc != 0 ? rc

@@ -2,32 +2,28 @@
 
 #include <errno.h>
 #include <libmount.h>
+#include <string.h>
 
 #include "common/config/mountpoint_line.h"
 #include "fusefs/system/manager.h"
 
-/* A line without the option precedes the network, and cannot follow it too. */
-static bool is_in_fstab(const char *path)
-{
-    struct libmnt_table *fstab = mnt_new_table_from_file(mnt_get_fstab_path());
-    bool is = fstab != NULL &&
-              mnt_table_find_target(fstab, path, MNT_ITER_FORWARD) != NULL;
-
-    mnt_unref_table(fstab);
-    return is;
-}
-
-/* It applies only to a mount whose source is spelled the same. */
+/* It applies only to a mount with the same source and root. For a bind mount,
+ * libmount takes both from the mount at the given source. */
 static int add_entry(struct libmnt_fs *mount)
 {
     struct libmnt_update *update = mnt_new_update();
     struct libmnt_fs *entry = mnt_new_fs();
+    bool is_bind = strcmp(mnt_fs_get_root(mount), "/") != 0;
+    const char *source =
+        is_bind ? mnt_fs_get_target(mount) : mnt_fs_get_source(mount);
     int rc = update != NULL && entry != NULL ? 0 : -ENOMEM;
 
-    rc = rc != 0 ? rc : mnt_fs_set_source(entry, mnt_fs_get_source(mount));
+    rc = rc != 0 ? rc : mnt_fs_set_source(entry, source);
     rc = rc != 0 ? rc : mnt_fs_set_target(entry, mnt_fs_get_target(mount));
     rc = rc != 0 ? rc : mnt_fs_set_options(entry, "_netdev");
-    rc = rc != 0 ? rc : mnt_update_set_fs(update, 0, NULL, entry);
+    rc = rc != 0
+             ? rc
+             : mnt_update_set_fs(update, is_bind ? MS_BIND : 0, NULL, entry);
     rc = rc != 0 ? rc : mnt_update_table(update, NULL);
     mnt_unref_fs(entry);
     mnt_free_update(update);
@@ -40,8 +36,7 @@ int netdev_mark(const char *mountpoint)
     struct libmnt_fs *mount;
     int rc;
 
-    if (!manager_is_available() || manager_is_in_mount_unit() ||
-        is_in_fstab(mountpoint)) {
+    if (!manager_is_available()) {
         return 0;
     }
     mounts = mnt_new_table_from_file(MOUNTPOINT_TABLE);

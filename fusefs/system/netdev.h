@@ -1,4 +1,4 @@
-/* Marks a mount by hand as a network mount, for systemd.
+/* Marks a mount as a network mount, for systemd.
  *
  * systemd knows NFS by its type, but Gabion only by the option _netdev. Without
  * that it would stop the network and this machine's nodes while services still
@@ -8,6 +8,6 @@
 
 #include "common/err.h"
 
-/* Add the option to the new mount on this canonical path, unless fstab or a
- * unit decides on it. Errors: -ENOENT; those of libmount */
+/* Add the option to the new mount on this canonical path.
+ * Errors: -ENOENT; those of libmount */
 MUST_CHECK int netdev_mark(const char *mountpoint);

@@ -1,5 +1,6 @@
 #include "fusefs/system/scope.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
@@ -8,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/thread/process.h"
 #include "fusefs/system/manager.h"
 #include "fusefs/system/mountpoint.h"
 
@@ -39,69 +41,117 @@ static bool must_leave(void)
            (mountpoint_is_helper() && !manager_is_in_forking_service());
 }
 
+bool scope_is_service(void)
+{
+    return manager_is_available() && manager_is_in_service(0) &&
+           shares_mounts_with_manager();
+}
+
 bool scope_is_own(void)
 {
     return manager_is_in_unit(0, SCOPE_PREFIX);
 }
 
-/* Errors: those of sd-bus */
-static int start_scope(const char *description)
-{
-    char name[64];
-    sd_bus *bus;
-    int rc = manager_connect(MANAGER_WAIT_MS, &bus);
-
-    /* The scope outlives this process after an upgrade, so a pid may recur. */
-    (void)snprintf(name, sizeof name, SCOPE_PREFIX "%d-%llx.scope",
-                   (int)getpid(), (unsigned long long)clock_mono_ms());
-    if (rc == 0) {
-        /* clang-format off */
-        rc = sd_bus_call_method(bus, MANAGER_NAME, MANAGER_PATH,
-            MANAGER_INTERFACE, "StartTransientUnit", NULL,
-            NULL, "ssa(sv)a(sa(sv))", name, "fail", 5,
-            "Description", "s", description,
-            "PIDs", "au", 1, (uint32_t)getpid(),
-            "Slice", "s", "system.slice",
-            "DefaultDependencies", "b", 0,
-            "CollectMode", "s", "inactive-or-failed",
-            0);
-        /* clang-format on */
-    }
-    (void)sd_bus_close_unref(bus);
-    return rc < 0 ? rc : 0;
-}
-
-/* systemd moves the process only when it runs the job. Errors: -ETIMEDOUT */
-static int await_move(void)
-{
-    int64_t deadline_ms = clock_mono_ms() + MANAGER_WAIT_MS;
-
-    while (!scope_is_own()) {
-        if (clock_mono_ms() >= deadline_ms) {
-            return -ETIMEDOUT;
-        }
-        (void)poll(NULL, 0, POLL_MS);
-    }
-    return 0;
-}
-
-int scope_enter(const char *mountpoint, struct errmsg *msg)
+/* Returns a negative errno after an error. */
+static int describe_scope(sd_bus_message *call,
+                          const struct process_set *processes,
+                          const char *mountpoint)
 {
     char description[256];
+    char name[64];
     int rc;
 
-    if (!manager_is_available() || !must_leave()) {
-        return 0;
-    }
+    /* The scope outlives its first process after an upgrade, so a pid may
+     * recur. */
+    (void)snprintf(name, sizeof name, SCOPE_PREFIX "%d-%llx.scope",
+                   (int)processes->threads[0],
+                   (unsigned long long)clock_mono_ms());
     (void)snprintf(description, sizeof description, "Gabion client for %s",
                    mountpoint);
     for (char *c = description; *c != '\0'; c++) { /* D-Bus requires UTF-8 */
         *c = (char)(*c >= ' ' && *c <= '~' ? *c : '?');
     }
-    rc = start_scope(description);
-    rc = rc != 0 ? rc : await_move();
+    rc = sd_bus_message_append(call, "ss", name, "fail");
+    rc = rc < 0 ? rc : sd_bus_message_open_container(call, 'a', "(sv)");
+    /* clang-format off */
+    rc = rc < 0 ? rc : sd_bus_message_append(call, "(sv)(sv)(sv)(sv)",
+        "Description", "s", description,
+        "Slice", "s", "system.slice",
+        "DefaultDependencies", "b", 0,
+        "CollectMode", "s", "inactive-or-failed");
+    /* clang-format on */
+    for (size_t i = 0; rc >= 0 && i < processes->n; i++) {
+        rc = sd_bus_message_append(call, "(sv)", "PIDs", "au", 1,
+                                   (uint32_t)processes->threads[i]);
+    }
+    rc = rc < 0 ? rc : sd_bus_message_close_container(call);
+    return rc < 0 ? rc : sd_bus_message_append(call, "a(sa(sv))", 0);
+}
+
+/* Errors: those of sd-bus */
+static int start_scope(const struct process_set *processes,
+                       const char *mountpoint)
+{
+    sd_bus_message *call = NULL;
+    sd_bus *bus;
+    int rc = manager_connect(MANAGER_WAIT_MS, &bus);
+
+    if (rc == 0) {
+        rc = sd_bus_message_new_method_call(bus, &call, MANAGER_NAME,
+                                            MANAGER_PATH, MANAGER_INTERFACE,
+                                            "StartTransientUnit");
+    }
+    rc = rc < 0 ? rc : describe_scope(call, processes, mountpoint);
+    rc = rc < 0 ? rc : sd_bus_call(bus, call, 0, NULL, NULL);
+    (void)sd_bus_message_unref(call);
+    (void)sd_bus_close_unref(bus);
+    return rc < 0 ? rc : 0;
+}
+
+/* systemd moves the processes only when it runs the job.
+ * Errors: -ETIMEDOUT; those of sd-bus */
+static int move(const struct process_set *processes, const char *mountpoint)
+{
+    int64_t deadline_ms;
+    int rc;
+
+    assert(processes->n > 0);
+    rc = start_scope(processes, mountpoint);
+    deadline_ms = clock_mono_ms() + MANAGER_WAIT_MS;
+    while (rc == 0 &&
+           !manager_is_in_unit((uint32_t)processes->threads[0], SCOPE_PREFIX)) {
+        rc = clock_mono_ms() < deadline_ms ? 0 : -ETIMEDOUT;
+        (void)poll(NULL, 0, POLL_MS);
+    }
+    return rc;
+}
+
+int scope_enter(const char *mountpoint, struct errmsg *msg)
+{
+    pid_t self = getpid();
+    int rc;
+
+    if (!manager_is_available() || !must_leave()) {
+        return 0;
+    }
+    rc = move(&(struct process_set){ &self, 1 }, mountpoint);
     if (rc != 0) {
         errmsg_set(msg, "systemd has not started a scope: %s", err_text(rc));
     }
+    return rc;
+}
+
+int scope_move_out_of_service(pid_t top, const char *mountpoint)
+{
+    struct process_set family = { .n = 0 };
+    int rc;
+
+    assert(top > 0);
+    if (!manager_is_available() || !manager_is_in_service(top)) {
+        return 0;
+    }
+    process_set_add_family(&family, top);
+    rc = family.n > 0 ? move(&family, mountpoint) : -ESRCH;
+    process_set_free(&family);
     return rc;
 }

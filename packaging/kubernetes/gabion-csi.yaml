@@ -89,7 +89,7 @@ spec:
             - "/var/lib/gabion-csi/private/mnt"
             - --foreground
             - -o
-            - "identity=/identity/identity.pem,respawn,allow_other,retry=infinity,hard"
+            - "identity=/identity/identity.pem,allow_other,nosharecache,retry=infinity,hard"
           env:
             - {name: XDG_STATE_HOME, value: "/var/lib/gabion-csi/private"}
           # There is no limit, because the kernel would kill the whole container for exceeding it.

@@ -24,7 +24,7 @@ from benchmark.disks import DISK_WORKLOADS, HardDisks
 from benchmark.options import add_common_options, positive
 from benchmark.report import Results, baseline_of
 from benchmark.systems import (TOP, Gabion, GabionInotify, GabionTls, GabionWatch, Gluster,
-                               Passthrough, System, run)
+                               Passthrough, System, admit_users, run)
 from benchmark.turns import BASELINE_PORT, groups, take_turns
 from benchmark.wide import WIDE_LAYOUTS, TwelveNodes
 from benchmark.workloads import WORKLOADS, Job, Row
@@ -51,6 +51,8 @@ def parse_arguments() -> argparse.Namespace:
         help="files or operations in a row; default: %(default)s")
     add("--scale", type=positive, default=1,
         help=f"a factor for the trees {', '.join(COPIES)}; default: %(default)s")
+    add("--user", type=positive, default=0, metavar="UID",
+        help="run Gabion's nodes and mounts as this user; default: root")
     add("--chart", type=Path, metavar="FILE.svg", help="also draw a chart")
     if is_wide:
         parser.set_defaults(only=["large"])
@@ -59,6 +61,8 @@ def parse_arguments() -> argparse.Namespace:
     arguments = parser.parse_args(sys.argv[2 if on_disks or is_wide or is_copies else 1:])
     if is_wide and arguments.baseline:
         parser.error("wide takes no --baseline: its baseline is 4+2")
+    if arguments.user and (on_disks or is_wide):
+        parser.error("disks and wide take no --user")
     if "large" in arguments.only and arguments.files > arguments.size * 256:
         parser.error("the large file has fewer 4 KiB pages than --files; raise --size")
     return arguments
@@ -118,6 +122,10 @@ def main() -> None:
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
     run("ip", "link", "set", "lo", "up")
+    if arguments.user:
+        Gabion.user = arguments.user
+        with tempfile.TemporaryDirectory() as directory:
+            admit_users(Path(directory))
     results = Results(system_names(arguments))
     for number in range(arguments.rounds):
         # Emulated disks set their own pace, and take processor time even while they are idle.

@@ -47,6 +47,16 @@ def drop_kernel_caches() -> None:
     Path("/proc/sys/vm/drop_caches").write_text("3")
 
 
+def admit_users(directory: Path) -> None:
+    """Let any user make mounts that root can use, in this mount namespace only."""
+    run("mount", "-t", "tmpfs", "tmpfs", directory)
+    run("mknod", "-m", "666", directory / "fuse", "c", 10, 229)
+    (directory / "fuse.conf").write_text("user_allow_other\n")
+    run("mount", "--bind", directory / "fuse", "/dev/fuse")
+    run("mount", "--bind", directory / "fuse.conf", "/etc/fuse.conf")
+    run("umount", directory)
+
+
 class System(abc.ABC):
     has_direct_io = True
 
@@ -94,6 +104,8 @@ class System(abc.ABC):
 class Gabion(System):
     """Six nodes with the default 4+2 policy, without TLS."""
 
+    user = 0  # runs the nodes and mounts the filesystem; the workloads are still root's
+
     def __init__(self, name: str, directory: Path, build: Path = TOP / "build",
                  port: int = 7700) -> None:
         super().__init__(name, directory)
@@ -102,7 +114,9 @@ class Gabion(System):
         self.address = f"127.0.0.1:{port + 1}"
 
     def cluster(self, *arguments: object) -> str:
-        return run(TOP / "scripts/dev-cluster", "--build", self.build, "--port", self.port,
+        as_user = ["setpriv", "--reuid", self.user, "--regid", self.user, "--clear-groups"]
+        return run(*(as_user if self.user else []), TOP / "scripts/dev-cluster",
+                   "--build", self.build, "--port", self.port,
                    "--dir", self.directory / "cluster", *arguments)
 
     def pids(self) -> list[str]:
@@ -111,12 +125,17 @@ class Gabion(System):
     def gabion(self, command: str) -> None:
         run_until_it_works(self.build / "ctl/gabion", command, "--cluster", self.address)
 
+    def up(self, *options: str) -> None:
+        if self.user:
+            run("chown", "-R", self.user, self.directory)
+        self.cluster("up", *options)
+
     def start(self) -> None:
-        self.cluster("up")
+        self.up()
         self.gabion("status")
 
     def mount(self) -> None:
-        self.cluster("mount", self.mountpoint)
+        self.cluster("mount", self.mountpoint, "allow_other" if self.user else "")
 
     def unmount(self) -> None:
         self.cluster("umount", self.mountpoint)
@@ -129,7 +148,7 @@ class GabionTls(Gabion):
     """As Gabion, with TLS on all connections."""
 
     def start(self) -> None:
-        self.cluster("up", "--tls")
+        self.up("--tls")
         run_until_it_works("env", f"GABION_IDENTITY={self.directory}/cluster/identities/admin.pem",
                            self.build / "ctl/gabion", "status", "--cluster", self.address)
 

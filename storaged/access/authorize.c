@@ -443,6 +443,30 @@ static int check_list_snapshots(const struct authorizer *authorizer,
     return check_ino(authorizer, request.list->confined_to, why);
 }
 
+/* The handler filters the reply: see visibility.h. */
+static int check_read_trash(const struct authorizer *authorizer,
+                            const Gabion__ReadTrashRequest *request,
+                            struct errmsg *why)
+{
+    if (request->undo != 0 && !is_unconfined(authorizer)) {
+        errmsg_set(why, "the records of restores are not this client's");
+        return -EACCES;
+    }
+    return check_ino(authorizer,
+                     request->directory != 0 ? request->directory
+                                             : authorizer->confines->root,
+                     why);
+}
+
+/* This reply is filtered in the same way. */
+static int check_list_quotas(const struct authorizer *authorizer,
+                             const Gabion__ListQuotasRequest *request,
+                             struct errmsg *why)
+{
+    (void)request;
+    return check_ino(authorizer, authorizer->confines->root, why);
+}
+
 /* Set the realm in a request of the feed. */
 static int confine_feed(const struct authorizer *authorizer,
                         const uint32_t *field,

@@ -10,4 +10,5 @@ storaged_sources += files(
   'key_guard.c',
   'mirror_guard.c',
   'throttle.c',
+  'visibility.c',
 )

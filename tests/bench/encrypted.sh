@@ -24,8 +24,7 @@ measure() {
     wait_until 120 is_cleared || fail "the space of $file does not come back"
 }
 
-(umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
-up_and_mount --set-node "metrics=no,keys=$work/data.key"
+up_and_mount --set-node "metrics=no"
 wait_healthy "at first" # elections are not what is measured
 mkdir "$mnt"/{plain,encrypted}
 "$build/ctl/gabion" policy "$mnt/encrypted" default,encrypted

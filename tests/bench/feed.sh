@@ -7,7 +7,6 @@ on_disk=1
 # shellcheck source=tests/bench/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
 N_NODES=3 N_SHARDS=4
-MOUNT_OPTIONS=dir_placement=auto
 
 up_and_mount
 mkdir "$mnt/samples" "$mnt/burst"

@@ -33,7 +33,7 @@ N_NODES=${2:-6}
 cluster up >/dev/null
 mapfile -t nodes < <(cluster pids)
 measure "no mount"
-cluster mount "$mnt" dir_placement=auto >/dev/null
+cluster mount "$mnt" >/dev/null
 mkdir "$mnt/directory"
 echo text >"$mnt/directory/file"
 measure "one idle mount"

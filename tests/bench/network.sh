@@ -9,7 +9,6 @@
 #   TREE=REPOSITORY   its shallow clone is the tree; by default this one
 #   MIB=512           size of the file
 #   DELAYS='0 1 10'   round-trip times in milliseconds; the first is the base of the ratios
-#   TLS=1             with identities
 #   on_disk=1         the nodes keep their data on the disk, not in memory
 if [ -z "${GABION_BENCH_NETNS:-}" ]; then
     GABION_BENCH_NETNS=1 exec unshare --net --mount "$0" "$@"
@@ -71,7 +70,7 @@ measure_stream() {
 # and rewrites the index. Later ones only compare attributes.
 put_tree() {
     [ -d "$work/tree" ] || git clone -q --depth 1 "file://${TREE:-$top}" "$work/tree"
-    cluster mount "$mnt" dir_placement=auto >/dev/null
+    cluster mount "$mnt" >/dev/null
     rm -rf "$mnt/tree"
     cp -a "$work/tree" "$mnt/tree"
     cluster umount "$mnt"
@@ -130,8 +129,7 @@ for (row, unit), rounds in rows.items():
 END
 }
 
-cluster up --set-node metrics=no ${TLS:+--tls} >/dev/null
-[ -z "${TLS:-}" ] || be_admin
+cluster up --set-node metrics=no >/dev/null
 wait_healthy "at the start" # elections are not what is measured
 echo "row, delay in ms, result, details"
 for ((round = 0; round < ${2:-3}; round++)); do

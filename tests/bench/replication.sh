@@ -25,9 +25,9 @@ ip link set lo up
 . "$top/tests/bench/far_host.sh"
 mib=${2:-256} n_files=${3:-10000} huge_mib=${4:-1024}
 rows=${ROWS:-large tree delay many huge slow recovery}
-N_NODES=${NODES:-6} N_SHARDS=${SHARDS:-16} MOUNT_OPTIONS=dir_placement=auto
+N_NODES=${NODES:-6} N_SHARDS=${SHARDS:-16}
 sender=("$build/ctl/gabion" send --cluster "127.0.0.1:$((port + 1))")
-receiver=("$build/ctl/gabion" receive --cluster "127.0.0.1:$((port + 17))")
+receiver=("$build/ctl/gabion" receive --cluster "127.0.0.1:$((port + 17))" --identity "$identities2/admin.pem")
 
 # timed COMMAND...: sets $seconds
 timed() {
@@ -186,7 +186,7 @@ measure_slow() {
     timed by_requests slow /slow
     link_down
     row "50 MiB over 10 Mbit/s" "$seconds" "that rate" 41.94
-    gabion2 mirror add "127.0.0.1:$((port + 1)):/slow" /limited --bandwidth 5M >/dev/null
+    add_mirror2 "127.0.0.1:$((port + 1)):/slow" /limited --bandwidth 5M >/dev/null
     timed gabion2 mirror run --once
     gabion2 mirror remove /limited >/dev/null
     row "50 MiB with --bandwidth 5M" "$seconds" "that rate" 10
@@ -196,7 +196,7 @@ measure_slow() {
 measure_recovery() {
     local age worst=0 end=$((SECONDS + 150))
     gabion snapshot schedule /recovery --every 1m --last 3 >/dev/null
-    gabion2 mirror add "127.0.0.1:$((port + 1)):/recovery" /recovery >/dev/null
+    add_mirror2 "127.0.0.1:$((port + 1)):/recovery" /recovery >/dev/null
     start_mirror $((port + 17))
     while [ $SECONDS -lt $end ]; do
         head -c 1M /dev/urandom >"$mnt/recovery/$SECONDS"
@@ -211,6 +211,7 @@ print(json.load(sys.stdin)["mirrors"]["age_ms"])')
 
 up_and_mount --set-node metrics=no
 up_and_mount2 --set-node metrics=no --nodes "$N_NODES" --shards "$N_SHARDS"
+admit_mirrors
 wait_healthy "at the start" # elections are not what is measured
 wait_until 120 gabion2 status >/dev/null || fail "the second cluster is not healthy"
 echo "| measure | result | compared with | times as fast |"

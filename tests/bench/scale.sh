@@ -16,7 +16,6 @@ n=${2:-100000} layout=${3:-tree} rounds=${4:-5}
 operations=("${@:5}")
 [ $# -ge 5 ] || operations=(stat find read remove create add)
 count=$((n / 10))
-MOUNT_OPTIONS=dir_placement=auto${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 top_work=$work first_port=$port
 
 # use SIZE: switch to the cluster with that many files

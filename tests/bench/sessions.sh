@@ -2,7 +2,7 @@
 # What idle sessions cost the nodes: CPU time, memory and RPCs.
 #
 #   ninja -C BUILD-FOLDER tests/bench/bench_sessions
-#   tests/bench/sessions.sh BUILD-FOLDER [SESSIONS [--tls]]
+#   tests/bench/sessions.sh BUILD-FOLDER [SESSIONS]
 #
 # The sessions are real clients (bench_sessions.c), each with about 15 threads.
 # GENERATOR names another build of it; SETTLE_S and MEASURE_S set the durations.
@@ -70,8 +70,7 @@ is_ready() {
 }
 
 ulimit -n "$(ulimit -Hn)"
-cluster up "${@:3}" >/dev/null
-[ -z "${3:-}" ] || export GABION_IDENTITY=$work/cluster/identities/admin.pem
+cluster up >/dev/null
 wait_healthy "a new cluster"
 sleep 3
 measure "no session" 3

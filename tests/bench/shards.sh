@@ -17,7 +17,7 @@ print(f"{sys.argv[1]}: {sum(sizes)} inodes in {sum(n > 100 for n in sizes)} of {
 
 cluster up >/dev/null
 wait_until 60 gabion shards >/dev/null 2>&1
-cluster mount "$mnt" dir_placement=auto >/dev/null
+cluster mount "$mnt" >/dev/null
 python3 - "$mnt/home/ann/project/src" "${2:-1000000}" <<'PYTHON'
 import os, sys
 

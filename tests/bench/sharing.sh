@@ -13,6 +13,6 @@ up_and_mount
 wait_healthy "at the start"
 eval "$(cluster s3)"
 for i in {1..8}; do
-    cluster mount "$work/mnt$i" "${MOUNT_OPTIONS:-dir_placement=auto}" >/dev/null
+    cluster mount "$work/mnt$i" "${MOUNT_OPTIONS:-}" >/dev/null
 done
 python3 "$top/tests/bench/sharing.py" "$work/mnt" "$@"

@@ -11,7 +11,7 @@ on_disk=1
 n_files=${2:-100000}
 settle_s=${3:-120}
 own=$((port + 10007))
-MOUNT_OPTIONS=metrics=127.0.0.1:$own,dir_placement=auto
+MOUNT_OPTIONS=metrics=127.0.0.1:$own
 
 # Prints the bytes written.
 write_tree() {
@@ -37,7 +37,7 @@ used() {
 patterns=('*' '*/blocks/*' '*/meta/shard-*' '*/meta/raft*')
 report_space() {
     local i
-    sync
+    sync -f "$mnt"
     printf '%s:' "$1"
     for i in "${!patterns[@]}"; do
         awk -v name="${patterns[i]}" -v n=$(($(used "${patterns[i]}") - empty[i])) -v size="$size" \

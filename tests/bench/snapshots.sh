@@ -13,7 +13,6 @@ n_snapshots=${3:-100}
 space_s=${4:-300}
 n_changes=$((n_files < 10000 ? n_files / 10 : 1000))
 n_large=$((n_files / 1000))
-MOUNT_OPTIONS=dir_placement=auto
 tree=$mnt/tree
 
 # write_files FIRST END STEP: create or overwrite the small files with these numbers

@@ -24,8 +24,8 @@ print(round(sorted(times)[1000] * 1e6))' "$1"
 # measure plain|tls
 measure() {
     local write read wait
-    up_and_mount --set-node metrics=no ${tls[$1]}
-    [ "$1" = plain ] || be_admin
+    if [ "$1" = tls ]; then with_tls; else without_tls; fi
+    up_and_mount --set-node metrics=no
     wait_healthy "$1" # elections are not what is measured
     write=$(cost dd if=/dev/zero of="$mnt/file" bs=1M count=$mib conv=fsync)
     MOUNT_OPTIONS=attr_timeout=0 remount
@@ -33,10 +33,8 @@ measure() {
     wait=$(latency "$mnt/file")
     note "$1" "$write" "$read" "$wait"
     cluster down --wipe
-    unset GABION_IDENTITY
 }
 
-declare -A tls=([plain]='' [tls]=--tls)
 echo "      write s/GiB, read s/GiB, attributes us"
 for ((round = 0; round < ${2:-3}; round++)); do
     measure plain

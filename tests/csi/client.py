@@ -225,15 +225,16 @@ def gabion(*words):
     return json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
 
 
-def mount(options="respawn", path=ROOT):
+def mount(options="defaults", path=ROOT):
     subprocess.run([
         f"{BUILD}/fusefs/gabion-fusefs", f"{SOURCE}:/kubernetes", path, "-o",
-        f"identity={WORK}/machine.pem,allow_other,pid_file={path}.pid,log_file={path}.log,{options}"
+        f"identity={WORK}/machine.pem,allow_other,nosharecache,"
+        f"pid_file={path}.pid,log_file={path}.log,{options}"
     ], check=True)
 
 
 @contextlib.contextmanager
-def mounted(options="respawn", path=ROOT):
+def mounted(options="defaults", path=ROOT):
     os.makedirs(path, exist_ok=True)
     os.makedirs(f"{WORK}/pods", exist_ok=True)
     mount(options, path)

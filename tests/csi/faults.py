@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 
+import crashes
 from client import (BUILD, MIB, ROOT, WORK, Driver, check_nothing_is_left, claims, data, fails,
                     gabion, in_parallel, mount, mounted, read, refused, retry, run_checks, target,
                     wait_until, write)
@@ -160,6 +161,18 @@ def inherited_hot_tier():
         assert policy == b"copies:3,zstd then ec:2+1 after 30d", policy
 
 
+def encrypted_later():
+    with Trapped("encrypted") as driver:
+        driver.create("before")
+        os.setxattr(f"{driver.directory}/claims", "gabion.policy", b"default,encrypted")
+        driver.create("after")
+        policy = os.getxattr(f"{driver.directory}/claims/after/data", "gabion.policy")
+        for name in "before", "after":
+            driver.delete(name)
+        driver.await_claims()
+        assert b"encrypted" in policy, policy
+
+
 def directory_without_record():
     with Trapped("stray") as driver:
         os.makedirs(f"{driver.directory}/claims/stray/data")
@@ -207,7 +220,7 @@ def lost_mount(driver):
     try:
         driver.unpublish("claim", pods[0])
     finally:
-        os.kill(client_pid(), signal.SIGKILL)
+        crashes.crash_machine(client_pid())
     wait_until(lambda: subprocess.run(["stat", "-f", ROOT], capture_output=True).returncode != 0,
                "the mount has not died")
     fails(errno.ENOTCONN, write, f"{pods[1]}/new", b"")
@@ -268,14 +281,15 @@ def lost_cluster(driver):
 
 with Driver("both", "--controller", "--node", "first") as both:
     no_mount(both)
-    with mounted("timeout=20s"):
+    with mounted():
         steps = [
             "policy", "quota set", "snapshot create", "snapshot restore", "snapshot delete",
             "trash set"
         ]
         checks = [
             killed_and_never_repeated, killed_in_other_calls, two_controllers,
-            unmounted_during_removal, inherited_hot_tier, directory_without_record, immutable_file
+            unmounted_during_removal, inherited_hot_tier, directory_without_record, immutable_file,
+            encrypted_later
         ]
         run_checks([(check.__name__, check) for check in checks] +
                    [(f"killed after {step}", lambda step=step: killed_clone(step))

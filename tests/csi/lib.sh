@@ -5,7 +5,7 @@
 . "$(dirname "${BASH_SOURCE[0]}")/../mount/lib.sh"
 
 short_form_cluster 3 2
-cluster init --tls
+cluster init
 for id in $(node_ids); do # disks that a test can fill
     mount --mkdir -t tmpfs -o size=256m gabion-test "$work/disk$id"
     mv "$work/cluster/node$id/data" "$work/disk$id"
@@ -13,7 +13,6 @@ for id in $(node_ids); do # disks that a test can fill
     echo "reserve = 64M" >>"$work/cluster/node$id/storaged.conf"
 done
 start_cluster
-be_admin
 add_client machine --path /kubernetes >/dev/null
 
 # run_client SCRIPT [ARGUMENT...]: see client.py

@@ -30,7 +30,7 @@ from .workload import AREAS, HANDOVER_WORKLOADS, LOCAL_DIRECTORY
 # attr_timeout=0 excludes the documented exception for a machine that stalls during a lookup.
 # The first mount creates the directories. The second has the default options.
 MOUNT_OPTIONS = (["attr_timeout=0", "timeout=4s", "dir_placement=spread"], [],
-                 ["attr_timeout=0", "hard"])
+                 ["attr_timeout=0"])
 # Mounts before 0.3.0 lose refused or late changes, and have no relays or agreed time. Those of 0.1
 # keep slots from moving, and commit an overwrite whose blocks a power failure has taken.
 BEYOND_EARLIER_MOUNTS = (*REFUSALS, "pause_write_back", "expire_session", "partition_mount",
@@ -260,8 +260,8 @@ class CombinedTest:
         host, work = self._host(101 + index), self._options.work
         earlier = dict(enumerate(self._options.earlier_mount, 1))
         release, build = earlier.get(index, ("current", self._options.build))
-        options = [f"identity={work}/cluster/identities/admin.pem", *MOUNT_OPTIONS[index]]
-        options += ["attr_timeout=0"] if index in earlier and not MOUNT_OPTIONS[index] else []
+        options = (["attr_timeout=0", "hard"] if index in earlier
+                   else ["nosharecache", *MOUNT_OPTIONS[index]])
         options += ["log_level=debug"] if self._options.debug else []
         mount = Mount(work / MOUNTS[index], Path(build), f"{self._admin.seeds}:/",
                       ",".join(options), host.prefix)

@@ -336,16 +336,16 @@ class Nemesis:
             client.signal_programs(signal.SIGSTOP, SYNCING_WORKLOADS)
             await self._wait_for_tools(client.name)
         with self._crash(client.name):
-            client.mount.signal(signal.SIGKILL)
+            client.mount.signal_all(signal.SIGKILL)
             await client.stop_programs(signal.SIGKILL)
             await client.mount.kill()
         await client.mount.start()
         await client.start_programs()
 
     async def pause_mount(self, client: Client, seconds: float = 0) -> None:
-        client.mount.signal(signal.SIGSTOP)
+        client.mount.signal_all(signal.SIGSTOP)
         await self._sleep(seconds + 0.3, seconds + 5)
-        client.mount.signal(signal.SIGCONT)
+        client.mount.signal_all(signal.SIGCONT)
 
     async def partition_mount(self, client: Client, seconds: float = 0) -> None:
         servers = [server.host for server in self._servers]

@@ -88,11 +88,6 @@ class PowerCutTest:
             node.data.symlink_to(self._disk.path / "data" / node.name)
             await node.start()
         await self._admin.wait_healthy()
-        await self._mount_for(0)
-
-    async def _mount_for(self, number: int) -> None:
-        """Any four cuts in a row have each kind with and without respawn."""
-        self._mount.options = "respawn" if number // len(KINDS) % 2 == 0 else "defaults"
         await self._mount.start()
 
     async def _begin_series(self, directory: Path) -> None:
@@ -114,7 +109,7 @@ class PowerCutTest:
         self.counts["cuts while a tool ran"] += any(t.returncode is None for t in self._tools)
         await self._cut(kind)
         accepted = await self._await_tools(imports) if kind == "nodes" else [set(), set()]
-        await self._mount_for(number + 1)
+        await self._mount.start()
         problems = []
         for each, names in zip(imports, accepted):
             found, whole = await self._on_mount(each.check, names)

@@ -127,6 +127,7 @@ class SweepCluster:
                 raise Failure(f"WRONG BYTES SERVED in {name}")
 
     def _configure(self, addresses: list[str]) -> None:
+        identities = Path(os.environ["GABION_IDENTITY"]).parent
         cluster = self.directory / "cluster.conf"
         cluster.write_text(
             f"[cluster]\nid = {self._random.getrandbits(63) | 1:016x}\npolicy = ec:4+2\n"
@@ -136,7 +137,8 @@ class SweepCluster:
             node.data.mkdir(parents=True)
             node.data.with_name("storaged.conf").write_text(
                 f"[node]\nid = {node.number}\ndata = {node.data}\ncluster = {cluster}\n"
-                "identity = none\nmetrics = no\nreserve = 16M\n")
+                f"identity = {identities}/node-{node.number}.pem\n"
+                "metrics = no\nreserve = 16M\n")
 
 
 def copy_files(node: Node, only_kind: str | None = None) -> dict[Path, bytes]:

@@ -29,6 +29,24 @@ static const char *const words[] = {
 static struct arena arena;
 static struct errmsg msg;
 
+/* There is no cluster in which to look up the path of a user. */
+int __wrap_client_check_path(struct rpc_client *rpc,
+                             const struct cluster_map *map,
+                             const char *path,
+                             struct errmsg *why);
+
+int __wrap_client_check_path(struct rpc_client *rpc,
+                             const struct cluster_map *map,
+                             const char *path,
+                             struct errmsg *why)
+{
+    (void)rpc;
+    (void)map;
+    (void)path;
+    (void)why;
+    return 0;
+}
+
 static void close_fd(void *fd)
 {
     (void)close(*(int *)fd);
@@ -77,7 +95,8 @@ static bool names_file(const struct s3_section *section)
     for (const struct s3_value *value = section->values; value != NULL;
          value = value->next) {
         if (text_is_among(value->key, keys) &&
-            strchr("{<", value->text[0]) == NULL &&
+            (strcmp(value->key, "secret_key_file") == 0 ||
+             !document_is_inline(value->text)) &&
             strchr(value->text, '/') != NULL) {
             return true;
         }

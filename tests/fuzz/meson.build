@@ -53,6 +53,9 @@ foreach t, more : fuzz_targets
     link_args += ['-Wl,--wrap=http_read,--wrap=http_set_header',
                   '-Wl,--wrap=users_find_key,--wrap=users_pace']
   endif
+  if t == 's3_file'
+    link_args += '-Wl,--wrap=client_check_path'
+  endif
   # Arguments: seed, seconds.
   test('fuzz_' + t, executable('fuzz_' + t, ['fuzz_' + t + '.c', more],
                                link_with: fuzz_shared, dependencies: [everything, libfuzzer],

@@ -40,7 +40,7 @@ gabion cluster create /etc/gabion host1
 systemctl enable --now gabion-storaged@1
 until gabion status; do sleep 0.5; done
 gabion client add web /etc/gabion/web.pem --authority /etc/gabion/authority.pem
-echo "host1:/ /mnt/gabion gabion identity=/etc/gabion/web.pem,_netdev,nofail,respawn,syncfs,retry=infinity,x-systemd.mount-timeout=infinity,writeback_time=60s,timeout=10s 0 0" >>/etc/fstab
+echo "host1:/ /mnt/gabion gabion identity=/etc/gabion/web.pem,_netdev,nofail,retry=infinity,x-systemd.mount-timeout=infinity,writeback_time=60s,timeout=10s 0 0" >>/etc/fstab
 systemctl daemon-reload
 systemctl start mnt-gabion.mount' >"$work/said" 2>&1 || fail "making a cluster"
 inside systemctl reload mnt-gabion.mount >"$work/said" 2>&1 || fail "a remount with the same options"

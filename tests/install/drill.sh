@@ -78,7 +78,7 @@ add_users() {
 # use STAGE...: the users add the last stage to their files, and must find them all
 use() {
     run "systemctl start gabion-s3
-        mount --mkdir -t gabion -o identity=/etc/gabion/ann.pem ${site}1:/home/ann /mnt/ann
+        mount --mkdir -t gabion -o identity=/etc/gabion/ann.pem,nosharecache ${site}1:/home/ann /mnt/ann
         env \$(cat app.keys) setpriv --reuid=1000 --regid=1000 --clear-groups python3 /srv/drill_users.py $*
         umount /mnt/ann"
 }

@@ -25,16 +25,19 @@ mkfifo "$control"/commands.{in,out}
 
 # Some hosts have a /dev/kvm that runs only kernels made for it, such as that of PVM, and QEMU then stops without exiting.
 # The trial boots without a root, so a kernel that runs to its end says so within a second or two.
+# A failure can take the whole timeout, so it is remembered until this machine reboots.
 kvm_runs_kernel() {
-    local line output qemu
-    [ "$machine" = "$(uname -m)" ] && [ -w /dev/kvm ] || return 1
+    local line output qemu boot_id=/proc/sys/kernel/random/boot_id
+    [ "$machine" = "$(uname -m)" ] && [ -w /dev/kvm ] && ! grep -qsxFf $boot_id "$folder/no-kvm" || return 1
     exec {output}< <(exec timeout 30 "qemu-system-$machine" "${options[@]}" -accel kvm -cpu host -m 512M -nodefaults -display none \
         -no-reboot -serial stdio -kernel "$folder/linux" -append "console=$console quiet panic=-1" </dev/null 2>&1)
     qemu=$!
     line=$(grep -a -m1 -E 'Unable to mount root|KVM internal error' <&"$output") || true
     kill "$qemu" 2>/dev/null || true
     exec {output}<&-
-    [[ $line == *'Unable to mount root'* ]]
+    [[ $line != *'Unable to mount root'* ]] || return 0
+    cat $boot_id >"$folder/no-kvm"
+    return 1
 }
 
 case $machine in

@@ -35,7 +35,7 @@ if [ -d /disk/etc ]; then
     [ ! -d /newroot/usr ] || [ -n "$(ls /newroot/usr)" ] || mount -o bind /host/usr /newroot/usr
     [ -e /newroot/bin/sh ] || chroot /newroot /bin/busybox --install /bin
 else
-    mkdir /disk/changes /disk/work
+    mkdir -p /disk/changes /disk/work
     mount -t overlay -o lowerdir=/host,upperdir=/disk/changes,workdir=/disk/work overlay /newroot
     mount -t tmpfs -o mode=755 tmpfs /newroot/run
     mkdir -m 1777 /newroot/run/disk /newroot/run/lock

@@ -125,7 +125,7 @@ expect_service() {
     for journal in "$work"/journal/*; do
         wait_until $PATIENCE_S has_more_than "$journal" $(($(wc -l <"$journal") + 8)) || fail "$1: the load is stuck"
     done
-    on $client mount -t gabion host1:/files /mnt/fresh -o identity=/etc/gabion/web.pem
+    on $client mount -t gabion host1:/files /mnt/fresh -o identity=/etc/gabion/web.pem,nosharecache
     on $client diff -r "$work/files" /mnt/fresh || fail "$1: files differ"
     on $client umount /mnt/fresh
 }

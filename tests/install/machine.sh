@@ -10,8 +10,9 @@ cleanup() {
     local rc=$?
     set +e
     [ -z "$container" ] || end_container
+    chattr -f -i "$root"/home "$root"/mnt/* "$root"/mnt/disk/* # after a power failure, a barrier leaves that flag
     umount -Rl "$work" 2>/dev/null
-    rm -rf --one-file-system "$work"
+    rm -rf --one-file-system "$work" "$work.disk"
     exit $rc
 }
 trap cleanup EXIT
@@ -27,6 +28,11 @@ fail() {
 power_on() {
     "$top/tests/install/container.sh" "$root" >"$work/console" 2>&1 &
     container=$!
+    # Until then, inside() would enter one of the commands that prepare the container.
+    until pgrep -xP "$container" systemd >/dev/null; do
+        kill -0 "$container" || fail "no container: $(cat "$work/console")"
+        sleep 0.05
+    done
 }
 
 # Until all is started that starts, or has failed.
@@ -63,6 +69,12 @@ inside() {
 # Give $root this machine's /usr, and an /etc of its own.
 make_machine() {
     mkdir -p "$root"/{dev,etc,mnt/gabion,proc,run,srv,sys,tmp,usr,var/log/journal}
+    # A mount whose journal is in memory would commit at every close, unlike that of a real machine.
+    if [ "$(stat -f -c %T "$root")" = tmpfs ]; then
+        mkdir -p "$work.disk"
+        mount --mkdir --bind "$(mktemp -d -p "$work.disk")" "$root/var/lib"
+        chmod 755 "$root/var/lib"
+    fi
     mount --rbind /usr "$root/usr"
     ln -s usr/{bin,sbin,lib,lib64} "$root"
     cp /etc/{ld.so.cache,nsswitch.conf} "$root/etc"

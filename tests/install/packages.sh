@@ -107,7 +107,7 @@ inside journalctl -t gabion-fusefs -o cat | grep '^mounted source=host1' >/dev/n
 {
     commands "export GABION_IDENTITY" | head -n 1
     commands "gabion client add ann"
-    echo 'mkdir /mnt/ann && mount -t gabion host1,host2:/home/ann /mnt/ann -o identity=/srv/ann.pem'
+    echo 'mkdir /mnt/ann && mount -t gabion host1,host2:/home/ann /mnt/ann -o identity=/srv/ann.pem,nosharecache'
     echo 'setpriv --reuid=1000 --regid=1000 --clear-groups touch /mnt/ann/file && umount /mnt/ann'
 } >"$root/srv/ann"
 inside sh -euc 'cd /srv; . ./ann; test -e /mnt/gabion/home/ann/file' >"$work/said" 2>&1 ||

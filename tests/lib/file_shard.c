@@ -7,6 +7,7 @@
 
 #include "client/data/pending.h"
 #include "client/meta/session.h"
+#include "client/meta/session_journal.h"
 #include "client/meta/session_order.h"
 #include "client/meta/session_promise.h"
 
@@ -689,4 +690,25 @@ void file_shard_connect(struct file_meta *meta)
     meta->clone = clone_range;
     meta->new_object_id = new_object_id;
     meta->pack = pack;
+}
+
+/* No mount here replays a journal. */
+typeof(session_is_replay) __wrap_session_is_replay;
+bool __wrap_session_is_replay(struct session *session)
+{
+    (void)session;
+    return false;
+}
+
+typeof(session_stop_replay) __wrap_session_stop_replay;
+void __wrap_session_stop_replay(struct session *session, int rc)
+{
+    (void)session, (void)rc;
+}
+
+typeof(session_check_replayed) __wrap_session_check_replayed;
+int __wrap_session_check_replayed(struct session *session, int rc)
+{
+    (void)session, (void)rc;
+    return 0;
 }

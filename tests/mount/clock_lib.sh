@@ -17,12 +17,11 @@ with_clock() {
     LD_PRELOAD=$build/tests/mount/libskew_clock.so GABION_TEST_CLOCK_SKEW=$work/clock.$1 "${@:2}"
 }
 
-# A cluster with TLS. Each node has the clock of its number, and node 1 has the authority.
+# Each node has the clock of its number, and node 1 has the authority.
 up_with_clocks() {
     local id
-    cluster init --tls >/dev/null
+    cluster init >/dev/null
     echo "authority = $identities/authority.pem" >>"$work/cluster/node1/storaged.conf"
-    be_admin
     for id in $(node_ids); do
         with_clock "$id" cluster start "$id"
     done

@@ -18,6 +18,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import crashes
 from forms import sized
 from watcher import PATIENCE_S, Watcher
 
@@ -603,7 +604,7 @@ def terminate(there, here):
 
 
 def kill(there, here):
-    end_under_load(there, here, lambda: os.kill(stop_during_call(), signal.SIGKILL))
+    end_under_load(there, here, lambda: crashes.crash_machine(stop_during_call()))
     run("umount", "-i", listener)
 
 

@@ -50,8 +50,17 @@ def read_loop(look, log, log_path):
         pace(0.2)
 
 
+def open_patiently(path):
+    while True:
+        try:
+            return os.open(path, os.O_RDONLY)
+        except OSError as error:
+            if error.errno not in MAY_FAIL:
+                raise
+
+
 def read(path, log_path):
-    fd = os.open(path, os.O_RDONLY)
+    fd = open_patiently(path)
     with open(log_path, "a", buffering=1) as log:
         threads = [threading.Thread(target=read_loop, args=(look, log, log_path))
                    for look in 4 * (lambda: os.stat(path), lambda: os.fstat(fd))]

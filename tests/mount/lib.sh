@@ -14,6 +14,12 @@ build=$(realpath "${1:?usage: $0 BUILD-FOLDER}")
 here=$(cd "$(dirname "$0")" && pwd) # the folder of the test, with its own helpers
 helpers=$top/tests/mount            # those that several folders share
 work=$(mktemp -d "${GABION_TEST_DIR:-/var/tmp}/gabion-test.XXXXXX")
+# The state of clients stays on the disk, as a user's does. A mount whose journal is in memory
+# would commit at every close.
+export XDG_STATE_HOME=$work.state GABION_MOUNT_STATE=$work.state
+mkdir -m 711 "$XDG_STATE_HOME"
+[[ $(stat -f -c %T "$XDG_STATE_HOME") != @(tmpfs|ramfs) ]] ||
+    echo "SKIP: mounts keep no journal in ${work%/*}; set GABION_TEST_DIR to a directory on a disk"
 # In memory where there is plenty: clusters of tests that run side by side would
 # wait for the syncs of one another. What is killed finds its files there, too.
 if [ -z "${on_disk:-}" ] && [ "$(awk '/^MemAvailable/ {print $2}' /proc/meminfo)" -gt $((12 << 20)) ]; then
@@ -25,8 +31,7 @@ chmod 711 "$work" # for tests as other users
 
 export PYTHONPATH=$helpers PYTHONDONTWRITEBYTECODE=1 # helpers import each other
 export GABION_TEST_TOOL=$build/ctl/gabion
-# Tests stop clients and clusters, for which every sync(2) on the machine would wait.
-export GABION_SYNCFS=${GABION_SYNCFS:-no}
+export GABION_TEST_WORK=$work # marks the processes of this test
 
 # Tests start python3 hundreds of times, and a version manager's wrapper takes four
 # times as long as the system's interpreter.
@@ -84,13 +89,42 @@ short_form_cluster() {
     is_long_form || N_NODES=$1 N_SHARDS=$2
 }
 
-# Mounts spread directories over the shards, so that tests cover operations across
-# shards. The option dir_placement=auto selects the product's default again.
+identities=$work/cluster/identities
+needed_options=
+
+# These two choose the kind of a new cluster. They also set $own_client, the options with which a mount
+# by hand stands for another machine, as one of `cluster mount` does.
+with_tls() {
+    tls_option=--tls own_client=identity=$identities/admin.pem,nosharecache
+}
+
+without_tls() {
+    tls_option='' own_client=nosharecache
+    unset GABION_IDENTITY
+}
+
+if [ "${GABION_TEST_TLS:-}" = no ]; then without_tls; else with_tls; fi
+
+# drop_keys [FOLDER]: the nodes of a cluster that has not started get no keys for encrypted data
+drop_keys() {
+    sed -i '/^keys = /d' "${1:-$work/cluster}"/node*/storaged.conf
+}
+
+# mounts_need OPTIONS: for every later `cluster mount`. With dir_placement=spread, for example,
+# the directories near the root are in different shards.
+mounts_need() {
+    needed_options+=$1,
+}
+
+# dev-cluster. A new cluster has TLS, and the test becomes its administrator.
 cluster() {
-    local size_options=()
-    [ "$1" != mount ] || [ $# -lt 2 ] || set -- mount "$2" "dir_placement=spread${3:+,$3}"
-    [ -e "$work/cluster/cluster.conf" ] || size_options=(--nodes "$N_NODES" --shards "$N_SHARDS")
-    "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster" --port "$port" "${size_options[@]}" "$@"
+    local new_options=() options=$needed_options${3:-}
+    [ "$1" != mount ] || [ $# -lt 2 ] || set -- mount "$2" "${options%,}"
+    if [[ $1 == @(up|init) && ! -e $work/cluster/cluster.conf ]]; then
+        new_options=(--nodes "$N_NODES" --shards "$N_SHARDS" ${tls_option:+"$tls_option"})
+        [ -z "$tls_option" ] || be_admin
+    fi
+    "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster" --port "$port" "${new_options[@]}" "$@"
 }
 
 has_ended() {
@@ -134,6 +168,22 @@ n_memory_kills() {
     { cat "$memory_group"/memory.{oom_control,events} 2>/dev/null || true; } | sed -n 's/^oom_kill //p'
 }
 
+# guard_of CLIENT-PID: a guard takes its name only once it runs, which can be after the mount command.
+guard_of() {
+    wait_until 60 pgrep -P "$1" -x gabion-guard || fail "the client has no guard"
+}
+
+# The processes of this test's mounts, also of those by hand; a parent precedes its client. The
+# guards are left out, because they release the programs that wait for a dead mount.
+mount_processes() {
+    local pid
+    for pid in $(pgrep -x gabion-respawn) $(pgrep -x gabion-fusefs); do
+        grep -qsxzF "GABION_TEST_WORK=$work" "/proc/$pid/environ" || continue
+        echo "$pid"
+        ps -o pid=,comm= --ppid "$pid" | awk '$2 != "gabion-guard" { print $1 }' || true
+    done
+}
+
 cleanup() {
     local rc=$? last=$BASH_COMMAND pid daemons
     set +e
@@ -145,7 +195,7 @@ cleanup() {
         echo "--- FAILED (exit $rc, seed $seed) at '${last%%$'\n'*}'; the end of the logs:" >&2
         tail -n 15 "$work"/cluster/mount.log "$work"/cluster/node*/log >&2
     fi
-    mapfile -t daemons < <(cluster pids 2>/dev/null)
+    mapfile -t daemons < <(mount_processes; cluster pids 2>/dev/null)
     kill -9 "${daemons[@]}" 2>/dev/null
     for pid in "${daemons[@]}"; do
         wait_until 10 has_ended "$pid"
@@ -154,7 +204,7 @@ cleanup() {
         fusermount3 -uz "$dir" 2>/dev/null || umount -l "$dir"
     done
     [ -z "$memory_group" ] || wait_until 20 rmdir "$memory_group" 2>/dev/null
-    rm -rf "$work"
+    rm -rf "$work" "$work.state"
     exit $rc
 }
 trap cleanup EXIT
@@ -210,6 +260,12 @@ start_cluster() {
 up_and_mount() {
     start_cluster "$@"
     cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
+}
+
+# mount_impatient MOUNTPOINT OPTIONS: with a timeout so short that connecting may exceed it on a
+# busy machine. So may any other call, which the test must then repeat.
+mount_impatient() {
+    wait_until 120 cluster mount "$1" "$2" >/dev/null || fail "no mount with $2"
 }
 
 # Unmount and mount again: nothing of the mount's memory remains.
@@ -375,9 +431,22 @@ end_loads() {
     loads=()
 }
 
-# The pid of the mount.
+# mount_pid [MOUNTPOINT]: of the client that serves it, by default of the only one
 mount_pid() {
-    cat "$work"/cluster/mounts/*
+    if [ $# -eq 0 ]; then cat "$work"/cluster/mounts/*; else cat "$work/cluster/mounts/${1//\//%2F}"; fi
+}
+
+# crash_machine MOUNTPOINT...: the client and its parent die, and their journal is lost, so only
+# what the cluster has remains. A dead mount stays.
+crash_machine() {
+    local where
+    # shellcheck disable=SC2046
+    python3 "$helpers/crashes.py" machine $(for where; do mount_pid "$where"; done)
+}
+
+# kill_mount_processes MOUNTPOINT: as crash_machine, but the journal stays for the next mount
+kill_mount_processes() {
+    python3 "$helpers/crashes.py" processes "$(mount_pid "$1")"
 }
 
 # The node that told last that it leads the shard.
@@ -399,10 +468,16 @@ fingerprint() {
 
 # ------------------------------------------------------- who is let in
 
-identities=$work/cluster/identities # of a cluster that is up with --tls
-
 be_admin() {
     export GABION_IDENTITY=$identities/admin.pem
+}
+
+# admit_user USER: sets $user_client to the options, and $user_state to the XDG_STATE_HOME, with which
+# that user mounts by hand
+admit_user() {
+    user_state=$work.state/user-$1 user_client=identity=$work/user-$1.pem,nosharecache
+    install -d -m 700 -o "$1" "$user_state"
+    install -m 600 -o "$1" "$identities/admin.pem" "$work/user-$1.pem"
 }
 
 # add_client NAME [OPTION...]: who has $work/NAME.pem
@@ -412,7 +487,7 @@ add_client() {
 
 # mount_as NAME DIRECTORY MOUNTPOINT: of the cluster, for the test to unmount
 mount_as() {
-    "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):$2" "$3" -o "identity=$work/$1.pem,timeout=10s"
+    "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):$2" "$3" -o "identity=$work/$1.pem,nosharecache"
 }
 
 is_logged() {

@@ -6,14 +6,15 @@ skew_clock = shared_library('skew_clock', 'skew_clock.c', dependencies: cc.find_
 # Real mounts of real clusters, in their short forms, by folder and suite. Each has its approximate duration
 # in seconds as its priority, so that the longest start first. The timeout allows for an overloaded machine.
 # A test that needs over ten seconds of CPU time belongs in `extended`, unless it covers a main promise.
-# CI has no time for the suite `long`.
+# Only scripts/soak runs the suite `long`.
 mount_tests = {
   'backups': {
     'mount': {'restore_twice': 15},
     'extended': {
-      'backup': 35, 'backup_holds': 40, 'backup_jobs': 15, 'backup_key': 5, 'damaged_backup': 30, 'interrupted': 25,
-      'mirror': 35, 'mirror_faults': 15, 'send': 25, 'send_random': 30, 'stored_backup': 25, 'way_back': 25,
+      'backup': 35, 'backup_holds': 40, 'backup_jobs': 15, 'backup_key': 5, 'interrupted': 25,
+      'mirror': 35, 'mirror_faults': 15, 'send': 25, 'stored_backup': 25, 'way_back': 25,
     },
+    'long': {'send_random': 30, 'damaged_backup': 30},
   },
   'cluster': {
     'mount': {'express_switch': 5, 'hostname': 5},
@@ -24,7 +25,7 @@ mount_tests = {
   },
   'consistency': {
     'mount': {
-      'atomic_append': 5, 'coherence': 45, 'failed_append': 5, 'fencing': 25, 'leases': 25, 'locks': 50, 'mappings': 10,
+      'atomic_append': 5, 'coherence': 45, 'dormant': 35, 'failed_append': 5, 'fencing': 25, 'leases': 25, 'locks': 50, 'mappings': 10,
       'page_cache': 10, 'plain_io': 30, 'readers': 10, 'replaced_name': 5, 'sqlite_wal': 30,
     },
     'extended': {'lock_turns': 20, 'rename_claims': 20, 'shares': 20},
@@ -33,14 +34,16 @@ mount_tests = {
     'mount': {
       'classes': 25, 'dead_disk': 20, 'disk': 35, 'full': 20, 'full_mapping': 10, 'full_status': 15, 'tiers': 90,
     },
-    'extended': {'disks': 30, 'replace_disks': 15, 'service_disks': 20, 'slow_disk': 25, 'tier_pressure': 80},
+    'extended': {'disks': 30, 'replace_disks': 15, 'service_disks': 20, 'slow_disk': 25},
+    'long': {'tier_pressure': 80},
   },
   'efficiency': {
     'mount': {'bounds': 10, 'idle': 15, 'placement': 10},
     'extended': {
-      'cold': 10, 'cross_shard': 30, 'everyday': 30, 'everyday_inodes': 30, 'large_directory': 10, 'large_file': 10,
-      'node_memory': 20,
+      'cold': 10, 'cross_shard': 30, 'everyday': 30, 'large_directory': 10, 'large_file': 10,
+      'many_writers': 20, 'node_memory': 20,
     },
+    'long': {'everyday_inodes': 30},
   },
   'events': {
     'mount': {'command_events': 10},
@@ -57,19 +60,20 @@ mount_tests = {
   'mounting': {
     'mount': {
       'auto_unmount': 5, 'basic': 15, 'client_setup': 10, 'cut_off': 15, 'dead_mount': 15, 'evict': 25, 'handover': 20,
-      'late_servers': 15, 'sleep': 5, 'unmount': 5, 'waits': 20,
+      'inner_mounts': 20, 'late_servers': 15, 'sharing': 20, 'sleep': 5, 'sleep_notice': 10, 'unmount': 5, 'waits': 20,
     },
     'extended': {
-      'fstab': 60, 'handover_outage': 30, 'respawn': 60, 'respawn_alone': 30, 'respawn_damage': 30, 'trouble': 20,
-      'units': 30,
+      'fstab': 60, 'handover_outage': 30, 'hidden_mounts': 30, 'journal': 60, 'respawn': 60, 'respawn_alone': 30, 'respawn_damage': 30,
+      'successor': 20, 'trouble': 20, 'units': 90,
     },
   },
   'posix': {
     'mount': {
       'copies': 10, 'exact': 10, 'fallocate': 5, 'handles': 5, 'idmap': 10, 'inode_numbers': 5, 'kernel': 5,
-      'model': 10, 'munmap': 5, 'nfs': 5, 'orphans': 40, 'posix': 15, 'samba': 10, 'syncfs': 35, 'tree': 15,
+      'model': 10, 'moving_data': 5, 'munmap': 5, 'nfs': 5, 'orphans': 40, 'posix': 15, 'samba': 10, 'sync_gate': 30,
+      'syncfs': 35, 'tree': 15,
     },
-    'extended': {'applications': 30, 'chattr': 25, 'many_xattrs': 15, 'open_files': 30},
+    'extended': {'applications': 30, 'calls': 15, 'chattr': 25, 'many_xattrs': 15, 'open_files': 30},
   },
   'repair': {
     'mount': {'block_damage': 25, 'fsck': 15, 'loss': 30, 'lost_blocks': 15, 'scrub': 25, 'wiped': 10},
@@ -80,8 +84,9 @@ mount_tests = {
     'extended': {'certificates': 30, 'clock_certificates': 40, 'encrypted': 35, 'join': 20},
   },
   'server': {
-    'mount': {'server': 25, 'server_first_start': 15, 'server_move': 25, 'server_pair': 50},
-    'extended': {'nines': 25, 'server_changes': 50, 'server_disks': 90},
+    'mount': {'server': 25, 'server_first_start': 15, 'server_move': 25},
+    'extended': {'nines': 25, 'server_disks': 90},
+    'long': {'server_changes': 50, 'server_pair': 50},
   },
   'snapshots': {
     'mount': {
@@ -101,14 +106,20 @@ mount_tests = {
 # `scripts/test` leaves these to `extended`, unless it is given the suite `mount`.
 slow_mount_tests = [
   'clones', 'confined', 'dashboard_http', 'disk', 'evict', 'idle', 'orphans', 'quotas', 'rewrite', 'scrub', 'server',
-  'server_move', 'server_pair', 'snapshot_commands', 'sqlite_wal', 'syncfs', 'tiers', 'trash', 'volume_convert',
+  'server_move', 'snapshot_commands', 'sqlite_wal', 'syncfs', 'tiers', 'trash', 'volume_convert',
+]
+# Of those and of `extended`, CI has time for these on a slow machine.
+essential_mount_tests = [
+  'confined', 'encrypted', 'fstab', 'hidden_mounts', 'journal', 'quotas', 'respawn', 'server', 'stored_backup', 'syncfs',
+  'trash', 'units',
 ]
 foreach folder, suites : mount_tests
   foreach suite, tests : suites
     foreach name, seconds : tests
+      marks = (name in slow_mount_tests ? ['slow'] : []) + (name in essential_mount_tests ? ['essential'] : [])
       test(name, files(folder / name + '.sh'), args: [meson.project_build_root()],
         depends: [fail_disk, skew_clock, read_register, trespass, expire_identity, hdd],
-        suite: name in slow_mount_tests ? [suite, 'slow'] : suite, priority: seconds, timeout: 600)
+        suite: [suite] + marks, priority: seconds, timeout: 600)
     endforeach
   endforeach
 endforeach
@@ -119,9 +130,10 @@ kernel_tests = {
   'consistency': ['atomic_append', 'locks', 'mappings', 'page_cache', 'readers', 'shares'],
   'events': ['inotify'],
   'failures': ['pages'],
-  'mounting': ['auto_unmount', 'dead_mount', 'handover', 'respawn', 'suspend', 'unmount'],
+  'mounting': ['auto_unmount', 'dead_mount', 'handover', 'hidden_mounts', 'inner_mounts', 'respawn', 'sharing', 'suspend', 'unmount'],
   'posix': [
-    'chattr', 'exact', 'fallocate', 'handles', 'idmap', 'kernel', 'munmap', 'open_files', 'orphans', 'posix', 'syncfs',
+    'calls', 'chattr', 'exact', 'fallocate', 'handles', 'idmap', 'kernel', 'munmap', 'open_files', 'orphans', 'posix',
+    'sync_gate', 'syncfs',
   ],
 }
 foreach linux : kernels
@@ -146,7 +158,7 @@ test('sector_sweep', files('repair/damage_sweep.sh'),
   args: [meson.project_build_root(), '--sectors', '20', '--sample', '12', '--jobs', '1'],
   depends: hdd, suite: 'extended', priority: 40, timeout: 600)
 test('power_cuts', files('failures/power_cuts.sh'), args: [meson.project_build_root()],
-  depends: hdd, suite: 'extended', priority: 30, timeout: 600)
+  depends: hdd, suite: ['extended', 'essential'], priority: 30, timeout: 600)
 # Its seven nodes and 27 programs need two cores.
 test('combined_faults', files('failures/combined_faults.sh'), args: [meson.project_build_root()],
   depends: skew_clock, suite: 'extended', is_parallel: false, priority: 200, timeout: 600)
@@ -154,8 +166,8 @@ test('fault_checker', find_program('python3'),
   args: ['-B', '-m', 'unittest', 'faults.test_checker', 'faults.test_redundancy', 'faults.test_s3_history'],
   workdir: meson.project_source_root() / 'tests', suite: 'unit')
 
-# The stored data of every release, and a running cluster of the oldest and of the two newest, which
-# are built first. scripts/soak builds the others too.
+# The stored data of every release, and a running cluster of the newest one, which is built first.
+# The suite old_releases builds earlier ones, for which CI has no time.
 releases = []
 foreach line : import('fs').read('../releases/list').strip().split('\n')
   releases += line.split()[0]
@@ -164,16 +176,18 @@ foreach line : import('fs').read('../releases/list').strip().split('\n')
 endforeach
 foreach release : [releases[-1], releases[-2], releases[0]]
   test('from_' + release, files('upgrade/upgrade.sh'), args: [meson.project_build_root(), release],
-    suite: 'upgrade', priority: 100, timeout: 3600)
+    suite: release == releases[-1] ? 'upgrade' : 'old_releases', priority: 100, timeout: 3600)
 endforeach
 test('upgrade_attributes', files('upgrade/upgrade_attributes.sh'), args: [meson.project_build_root()],
+  suite: 'old_releases', timeout: 3600)
+test('upgrade_parent', files('upgrade/upgrade_parent.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', timeout: 3600)
 test('upgrade_growth', files('upgrade/upgrade_growth.sh'), args: [meson.project_build_root()],
-  suite: 'upgrade', priority: 90, timeout: 3600)
+  suite: 'old_releases', priority: 90, timeout: 3600)
 
 lift_retention = executable('lift_retention', 'lift_retention.c', dependencies: client)
 test('object_lock', files('security/object_lock.sh'), args: [meson.project_build_root()],
   depends: [lift_retention, skew_clock], suite: 'extended', priority: 35, timeout: 600)
-# The last release whose mounts report no closes. CI has no time to build it.
+# The last release whose mounts report no closes.
 test('closes_of_0.4.0', files('events/command_events.sh'), args: [meson.project_build_root(), '0.4.0'],
-  suite: 'long', timeout: 3600)
+  suite: 'old_releases', timeout: 3600)

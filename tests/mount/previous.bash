@@ -61,9 +61,7 @@ old_level() {
 
 # with BUILD COMMAND...: dev-cluster, with the programs of that build
 with() {
-    local programs=$1
-    shift
-    "$top/scripts/dev-cluster" --build "$programs" --dir "$work/cluster" --port "$port" "$@" >/dev/null
+    build=$1 cluster "${@:2}" >/dev/null
 }
 
 is_over_quota() {

@@ -2,14 +2,29 @@
 #
 # shellcheck shell=bash disable=SC2154
 mnt2=$work/mnt2
-export XDG_STATE_HOME=$work/state # for the sessions of killed commands
+identities2=$work/cluster2/identities
 
 cluster2() {
-    "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster2" --port $((port + 16)) "$@"
+    "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster2" --port $((port + 16)) --tls "$@"
 }
 
 gabion2() {
-    "$build/ctl/gabion" "$@" --cluster "127.0.0.1:$((port + 17)),127.0.0.1:$((port + 18))"
+    GABION_IDENTITY=$identities2/admin.pem "$build/ctl/gabion" "$@" --cluster "127.0.0.1:$((port + 17)),127.0.0.1:$((port + 18))"
+}
+
+# Each cluster admits the mirrors of the other one, which add_mirror and add_mirror2 then create.
+admit_mirrors() {
+    add_client site-b --mode ro >/dev/null
+    gabion2 client add site-a "$work/site-a.pem" --authority "$identities2/authority.pem" --mode ro >/dev/null
+}
+
+# add_mirror SOURCE DIRECTORY [OPTION...]: in the first cluster
+add_mirror() {
+    gabion mirror add "$@" --source-identity "$work/site-a.pem"
+}
+
+add_mirror2() {
+    gabion2 mirror add "$@" --source-identity "$work/site-b.pem"
 }
 
 # As cleanup(), for the trap.
@@ -40,7 +55,9 @@ must_be_equal() {
 
 # start_mirror PORT: the service of the cluster that has a node there
 start_mirror() {
-    "$build/ctl/gabion" mirror run --cluster "127.0.0.1:$1" >&2 &
+    local folder=$identities
+    [ "$1" -le $((port + 16)) ] || folder=$identities2
+    "$build/ctl/gabion" mirror run --cluster "127.0.0.1:$1" --identity "$folder/admin.pem" >&2 &
     mirror_pid=$!
 }
 

@@ -32,8 +32,8 @@ Snapshot = collections.namedtuple("Snapshot", "name files protections")
 class Model:
     def __init__(self, build, work, port, seed):
         self.work, self.random = work, random.Random(seed)
-        self.active = Site(build, work / "cluster", work / "mnt", port)
-        self.standby = Site(build, work / "cluster2", work / "mnt2", port + 16)
+        self.active = Site(build, work / "cluster", work / "mnt", port, work / "site-a.pem")
+        self.standby = Site(build, work / "cluster2", work / "mnt2", port + 16, work / "site-b.pem")
         self.numbers = itertools.count()
         self.durations = collections.defaultdict(lambda: 0.3)
         self.files = {"buckets": {}}
@@ -198,7 +198,8 @@ class Model:
             homes.assert_tree(self.standby.reader / copy / home, self.files[home])
 
     def follow(self, *options):
-        self.standby.gabion("mirror", "add", f"{self.active.nodes}:/data", "/data", *options)
+        self.standby.gabion("mirror", "add", f"{self.active.nodes}:/data", "/data", *options,
+                            "--source-identity", self.standby.as_mirror)
 
     def take_over(self, snapshots):
         self.active, self.standby = self.standby, self.active
@@ -228,7 +229,9 @@ class Model:
     def switch(self, trouble):
         self.take_snapshot()
         self.use()
-        succeeded(self.copy(self.standby, trouble, "mirror", "switch", "/data"))
+        succeeded(self.copy(self.standby, trouble, "mirror", "switch", "/data",
+                            "--source-admin", self.active.admin,
+                            "--reverse-identity", self.active.as_mirror))
         self.take_over([])
         self.take_snapshot()
 

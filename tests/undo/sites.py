@@ -50,17 +50,20 @@ def wait_until(condition, what):
 class Site:
     """Programs write on `mount`, and the checks read on `reader`."""
 
-    def __init__(self, build, folder, mount, port):
+    def __init__(self, build, folder, mount, port, as_mirror):
         self.build, self.folder, self.mount = build, folder, mount
         self.reader = mount.with_suffix(".reader")
         self.nodes = ",".join(f"127.0.0.1:{port + node}" for node in NODES)
+        self.admin = folder / "identities/admin.pem"
+        self.as_mirror = as_mirror  # the identity with which it reads the other site
         self.s3 = None
 
     def control(self, *arguments):
         return run(DEV_CLUSTER, "--build", self.build, "--dir", self.folder, *arguments)
 
     def command(self, *arguments):
-        return self.build / "ctl/gabion", *arguments, "--cluster", self.nodes
+        return (self.build / "ctl/gabion", *arguments, "--cluster", self.nodes,
+                "--identity", self.admin)
 
     def gabion(self, *arguments):
         return run(*self.command(*arguments))

@@ -14,6 +14,7 @@ unit_tests = {
   'client/test_fs_idle.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_io.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_lock.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
+  'client/test_fs_replay.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/whole/test_whole_data.c': ['lib/whole_clients.c', 'lib/node_world.c'],
   'client/whole/test_whole_faults.c': ['lib/whole_clients.c', 'lib/node_world.c'],
   'client/whole/test_whole_names.c': ['lib/whole_clients.c', 'lib/node_world.c'],
@@ -49,6 +50,7 @@ unit_tests = {
   'client/lease/test_leases.c': ['lib/leases_fixture.c', 'lib/meta_fake.c'],
   'client/lock/test_file_locks.c': [],
   'client/lock/test_lock_ranges.c': ['lib/lock_model.c'],
+  'client/meta/test_ledger_journal.c': [],
   'client/meta/test_ledger.c': [],
   'client/bulk/test_light_client.c': ['lib/meta_fake.c'],
   'client/meta/test_meta_client.c': ['lib/meta_fake.c'],
@@ -96,6 +98,7 @@ unit_tests = {
   'common/object/test_placement_large.c': [],
   'common/object/test_policy.c': [],
   'common/rpc/test_express.c': ['lib/cut_links.c', 'lib/express_hook.c', 'lib/identity_files.c', 'lib/rpc_world.c'],
+  'common/rpc/test_express_local.c': [],
   'common/rpc/test_express_wire.c': [],
   'common/rpc/test_rpc.c': ['lib/rpc_world.c'],
   'common/rpc/test_rpc_grpc.c': ['lib/cut_links.c', 'lib/identity_files.c', 'lib/rpc_world.c'],
@@ -140,16 +143,20 @@ unit_tests = {
   'transfer/archive/test_archive.c': ['lib/archive_fixture.c'],
   'transfer/stream/test_damaged_stream.c': ['lib/stream_memory.c'],
   'transfer/extract/test_local_target.c': ['lib/archive_fixture.c'],
+  'transfer/minio/test_conversion.c': [],
   'transfer/mirror/test_mirror_plan.c': [],
+  'transfer/s3/test_bucket_settings.c': [],
   'transfer/apply/test_protections.c': [],
   'transfer/stream/test_replication_stream.c': ['lib/stream_memory.c'],
   'fusefs/test_mountpoint.c': [],
   'fusefs/test_options.c': [],
   'fusefs/echo/test_echo_backlog.c': [],
+  'fusefs/ops/test_alias.c': [],
   'fusefs/ops/test_channel.c': [],
   'fusefs/ops/test_echo_reply.c': [],
   'fusefs/ops/test_inflight.c': [],
   'fusefs/ops/test_overlay.c': [],
+  'fusefs/ops/test_request_budget.c': [],
   'fusefs/ops/test_writebacks.c': [],
   'cluster/test_agreed_time.c': ['lib/host_dirs.c'],
   'cluster/test_block_client.c': [],
@@ -226,6 +233,7 @@ unit_tests = {
   'storaged/meta/apply/test_apply_grouping.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_file.c': ['lib/apply_world.c', 'lib/meta_commit.c',
     'lib/meta_fixture.c'],
+  'storaged/meta/apply/test_apply_dormancy.c': ['lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_file_lock.c': ['lib/lock_model.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_lease.c': ['lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_slots.c': ['lib/meta_fixture.c', 'lib/slot_fixture.c',
@@ -249,6 +257,7 @@ unit_tests = {
   'storaged/meta/apply/test_apply_releases.c': [],
   'storaged/meta/apply/test_apply_repair.c': ['lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_txn.c': ['lib/cluster_oracle.c', 'lib/meta_fixture.c'],
+  'storaged/meta/apply/test_apply_journal.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_late.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_retention.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
     'lib/whole_fixture.c'],
@@ -258,6 +267,7 @@ unit_tests = {
     'lib/whole_fixture.c'],
   'storaged/meta/apply/test_apply_flags.c': ['lib/apply_world.c', 'lib/meta_commit.c',
     'lib/meta_fixture.c'],
+  'storaged/meta/apply/test_apply_privileges.c': ['lib/apply_world.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_xattr.c': ['lib/apply_world.c', 'lib/meta_commit.c',
     'lib/meta_fixture.c'],
   'storaged/meta/db/test_recent_objects.c': [],
@@ -302,6 +312,7 @@ unit_tests = {
   'storaged/meta/session/test_lease_waits.c': [],
   'storaged/meta/session/test_lease_rules.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
     'lib/whole_fixture.c'],
+  'storaged/meta/session/test_session_dormancy.c': [],
   'storaged/meta/session/test_sessions.c': [],
   'storaged/meta/session/test_shared_leases.c': [],
   'storaged/meta/session/test_space_grants.c': [],
@@ -381,6 +392,7 @@ thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_m
 fake_session = ['session_alive_until', 'session_awaiting', 'session_flush_all',
   'session_last_deferred', 'session_last_deferred_on',
   'session_message_limit', 'session_n_data_losses', 'session_number', 'session_promise', 'session_promise_broken',
+  'session_check_replayed', 'session_is_replay', 'session_stop_replay',
   'session_promise_end', 'session_order_await_turn', 'session_order_get', 'session_order_hold', 'session_order_release']
 
 # Functions of the product that a test looks in on.
@@ -427,6 +439,7 @@ wrapped = {
   'fs': ['fs_charge_create'],
   'fs_attr': ['lease_defer'],
   'fs_handover': ['meta_client_submit'],
+  'fs_replay': ['meta_client_submit'],
   'fs_lock': ['meta_read_lock_count', 'sessions_use_quota'],
   'page_vfs': ['fd_sync_parent', 'posix_fadvise64'],
   'raft_log_redo': ['pread64'],
@@ -525,7 +538,7 @@ foreach source, shared : unit_tests
   objects = []
   suites = t in slow ? ['unit', 'slow'] : ['unit']
   if source.startswith('../sim/')
-    suites += 'sim'
+    suites += t in slow ? ['sim', 'essential'] : 'sim'
   endif
   env = {'GABION_SESSION_NICE': '-5'} # see isolate.sh
   foreach f : shared

@@ -6,8 +6,6 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "cluster/meta/ino.h"
-
 #include "client/api/snapshot_find.h"
 
 #define CACHE_SIZE   (UINT64_C(128) << 20)
@@ -22,6 +20,9 @@ int command_find_version(const struct command_run *run,
 {
     const char *at = strrchr(operand, '@');
     struct snapshot_inode found = { 0 };
+    const struct tree_top top =
+        tree_path_top(run->cluster.rpc, run->cluster.map);
+    const char *below_top;
     char *path;
     int rc;
 
@@ -44,9 +45,9 @@ int command_find_version(const struct command_run *run,
         return rc;
     }
     ret_version->name = at + 1;
-    rc = snapshot_find_path(run->meta, FILESYSTEM_ROOT,
-                            ret_version->live.path + 1, ret_version->name,
-                            &found, run->msg);
+    below_top = ret_version->live.path + strlen(top.path);
+    rc = snapshot_find_path(run->meta, top.ino, below_top + (*below_top == '/'),
+                            ret_version->name, &found, run->msg);
     ret_version->root = (struct diff_root){ found.snapshot, found.attr.ino,
                                             found.attr.mode & S_IFMT };
     return rc;

@@ -5,10 +5,12 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "common/rpc/rpc_client_role.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
 
 #include "client/api/snapshot_find.h"
+#include "client/bulk/bulk.h"
 #include "client/bulk/changes.h"
 #include "transfer/carry/carry_access.h"
 #include "transfer/carry/carry_identities.h"
@@ -177,6 +179,22 @@ static int pack(const Gabion__Carried *carried, ProtobufCBinaryData *bytes)
     return 0;
 }
 
+/* The map of any other client omits the users, and a receiver would take them
+ * for removed. */
+static bool sees_all_users(struct client *client, const struct cluster_map *map)
+{
+    const struct cluster_client_entry *entry;
+    struct role role;
+
+    if (!rpc_client_role(bulk_rpc(client), &role) || role.kind != ROLE_CLIENT) {
+        return true;
+    }
+    entry = cluster_map_client(map, role.id);
+    return entry != NULL && entry->confines.is_read_only &&
+           entry->confines.path[0] == '\0' &&
+           entry->confines.squash == GABION__SQUASH__SQUASH_NONE;
+}
+
 static int pack_root(const struct send_config *config,
                      ProtobufCBinaryData *bytes)
 {
@@ -186,7 +204,9 @@ static int pack_root(const struct send_config *config,
     struct errmsg unused;
     const struct carry_tree tree = { config->client, config->root, config->path,
                                      &arena, &unused };
-    int rc = carry_rules_read(&tree, config->snapshot->number, &carried);
+    int rc = sees_all_users(config->client, map)
+                 ? carry_rules_read(&tree, config->snapshot->number, &carried)
+                 : -EACCES;
 
     carried.is_of_root = true;
     carried.has_locks_of_base = config->base != NULL &&

@@ -193,6 +193,18 @@ static int compare_and_apply(struct restoration *work, struct client *client)
     return rc;
 }
 
+/* A confined client can connect only to its own directory. */
+static int connect_to_top(const struct command_run *run,
+                          struct client **ret_client)
+{
+    const char *top = tree_path_top(run->cluster.rpc, run->cluster.map).path;
+    struct client_config config = command_client_config(run, false);
+
+    config.subdir = top + (top[0] == '/');
+    run->msg->text[0] = '\0';
+    return fs_connect(&config, run->is_interrupted, ret_client, run->msg);
+}
+
 /* Connecting closes the session of a command that was killed on this machine.
  * The snapshot follows that, so that it misses no op that was still in flight.
  */
@@ -208,7 +220,7 @@ static int restore(struct restoration *work)
     int rc = read_hold_add(&hold, work->version.root.snapshot);
 
     if (rc == 0) {
-        rc = command_connect(run, false, &client);
+        rc = connect_to_top(run, &client);
     }
     if (rc == 0 && work->is_rollback && work->target.ino != 0) {
         rc = command_take_snapshot(run, &work->target, "before-rollback",
@@ -303,8 +315,14 @@ int command_restore(const struct command_run *run)
 int command_rollback(const struct command_run *run)
 {
     struct restoration work = { .run = run, .is_rollback = true };
-    int rc = command_find_version(run, run->call->operands[0], &work.version);
+    int rc;
 
+    if (tree_path_is_client(run->cluster.rpc)) {
+        errmsg_set(run->msg, "only administrators may roll back, because that "
+                             "takes a snapshot: use gabion snapshot restore");
+        return -EACCES;
+    }
+    rc = command_find_version(run, run->call->operands[0], &work.version);
     if (rc == 0) {
         rc = command_check_directory(run, &work.version, true);
     }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/rpc/express/express_local.h"
 #include "common/rpc/express/express_pacing.h"
 #include "common/rpc/rpc_probe.h"
 #include "common/rpc_address.h"
@@ -23,33 +24,48 @@
 struct express_dial {
     int64_t deadline_ms;
     struct express_ticket ticket;
+    struct sockaddr_storage address; /* that gave the ticket */
+    bool is_local;                   /* `fd` is from express_local_dial() */
     /* Owned, each during its stage. */
     struct rpc_probe *request;
     int fd;
     struct express_wire *wire;
 };
 
-/* `peer` is numeric, such as "ipv4:10.0.0.7:7700". */
-static int connect_to(struct express_dial *dial, const char *peer)
+static int connect_by_tcp(struct express_dial *dial)
 {
-    struct sockaddr_storage address;
-    struct errmsg msg;
+    const struct sockaddr *address = (const struct sockaddr *)&dial->address;
 
-    if (strncmp(peer, "ipv", 3) != 0 ||
-        rpc_address_resolve(peer + strlen("ipv4:"), &address, &msg) != 0) {
-        return -EOPNOTSUPP;
-    }
-    dial->fd = socket(address.ss_family,
+    dial->is_local = false;
+    dial->fd = socket(address->sa_family,
                       SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (dial->fd < 0) {
         return -EBUSY;
     }
-    express_pacing_connect(dial->fd, (struct sockaddr *)&address);
-    return connect(dial->fd, (struct sockaddr *)&address, sizeof address) ==
-                       0 ||
+    express_pacing_connect(dial->fd, address);
+    return connect(dial->fd, address, sizeof dial->address) == 0 ||
                    errno == EINPROGRESS
                ? 0
                : -EHOSTUNREACH;
+}
+
+/* `peer` is numeric, such as "ipv4:10.0.0.7:7700". */
+static int connect_to(struct express_dial *dial, const char *peer)
+{
+    struct errmsg msg;
+
+    if (strncmp(peer, "ipv", 3) != 0) {
+        return -EOPNOTSUPP;
+    }
+    peer += strlen("ipv4:");
+    if (rpc_address_resolve(peer, &dial->address, &msg) != 0) {
+        return -EOPNOTSUPP;
+    }
+    if (dial->ticket.has_key) {
+        dial->fd = express_local_dial(&dial->ticket, rpc_address_port(peer));
+        dial->is_local = dial->fd >= 0;
+    }
+    return dial->is_local ? 0 : connect_by_tcp(dial);
 }
 
 static int use_ticket(struct express_dial *dial)
@@ -71,6 +87,29 @@ static int use_ticket(struct express_dial *dial)
                                              : -EPROTO;
 }
 
+static int make_wire(struct express_dial *dial)
+{
+    dial->wire = express_wire_new(dial->fd, &dial->ticket, false);
+    dial->fd = -1;
+    return dial->wire != NULL ? 0 : -ENOMEM;
+}
+
+/* A server that has refused has not redeemed the ticket. */
+static int await_proof(struct express_dial *dial)
+{
+    int rc = express_local_confirm(dial->fd, &dial->ticket);
+
+    if (rc == -EACCES) {
+        (void)close(dial->fd);
+        return connect_by_tcp(dial);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    dial->ticket.has_key = false;
+    return make_wire(dial);
+}
+
 static int await_connection(struct express_dial *dial)
 {
     struct tcp_info info;
@@ -82,12 +121,7 @@ static int await_connection(struct express_dial *dial)
     if (info.tcpi_state != TCP_ESTABLISHED) {
         return info.tcpi_state == TCP_SYN_SENT ? -EAGAIN : -ECONNREFUSED;
     }
-    if (info.tcpi_rtt > NEAR_US) {
-        return -EOPNOTSUPP;
-    }
-    dial->wire = express_wire_new(dial->fd, &dial->ticket, false);
-    dial->fd = -1;
-    return dial->wire != NULL ? 0 : -ENOMEM;
+    return info.tcpi_rtt <= NEAR_US ? make_wire(dial) : -EOPNOTSUPP;
 }
 
 int express_dial_step(struct express_dial *dial, struct express_wire **ret_wire)
@@ -98,6 +132,9 @@ int express_dial_step(struct express_dial *dial, struct express_wire **ret_wire)
     assert((dial->request != NULL) + (dial->fd >= 0) + (dial->wire != NULL) ==
            1);
     rc = dial->request != NULL ? use_ticket(dial) : 0;
+    if (rc == 0 && dial->wire == NULL && dial->is_local) {
+        rc = await_proof(dial);
+    }
     if (rc == 0 && dial->wire == NULL) {
         rc = await_connection(dial);
     }

@@ -15,6 +15,7 @@
 #include "common/clock.h"
 #include "common/rpc/express/express_accept.h"
 #include "common/rpc/express/express_connection.h"
+#include "common/rpc/express/express_local.h"
 #include "common/rpc/express/express_pacing.h"
 #include "common/rpc/rpc_server.h"
 #include "common/thread/lock_guard.h"
@@ -52,6 +53,8 @@ struct express_server {
     bool is_secure;
     bool is_reachable; /* express_accept() has seen its listener */
     bool is_draining;
+    int local_fd; /* owned: the first loop polls it; -1: there is none */
+    uint8_t local_tag[EXPRESS_LOCAL_TAG_SIZE];
     struct issued issued[TICKETS_MAX];
     LIST_HEAD(, express_connection) connections; /* owned */
     pthread_cond_t emptied;
@@ -64,6 +67,9 @@ struct express_server {
  * servers, and is taken before that of a connection. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static LIST_HEAD(, express_server) servers;
+static bool accepts_locally;
+
+static void accept_local(struct express_server *server);
 
 /* ------------------------------------------------------------------ threads */
 
@@ -115,7 +121,11 @@ static int64_t run_loop(void *context)
             if (events[i].data.ptr == NULL) {
                 return WORKER_NO_TIMER;
             }
-            express_connection_serve(events[i].data.ptr);
+            if (events[i].data.ptr == loop->server) {
+                accept_local(loop->server);
+            } else {
+                express_connection_serve(events[i].data.ptr);
+            }
         }
     }
 }
@@ -200,10 +210,9 @@ static void adopt_locked(struct express_server *server,
     LIST_INSERT_HEAD(&server->connections, connection, link);
 }
 
-/* Takes over `fd`. */
-static void redeem_locked(struct express_server *server,
-                          const void *name,
-                          int fd)
+/* Returns NULL if the ticket is not valid. */
+static struct issued *find_issued_locked(struct express_server *server,
+                                         const void *name)
 {
     int64_t now_ms = clock_mono_ms();
 
@@ -213,12 +222,59 @@ static void redeem_locked(struct express_server *server,
         if (now_ms < issued->end_ms &&
             memcmp(&issued->ticket.name, name, sizeof issued->ticket.name) ==
                 0) {
-            adopt_locked(server, issued, fd);
-            explicit_bzero(issued, sizeof *issued);
-            return;
+            return issued;
         }
     }
-    (void)close(fd);
+    return NULL;
+}
+
+/* Takes over `fd`. */
+static void redeem_locked(struct express_server *server,
+                          const void *name,
+                          int fd,
+                          bool is_local)
+{
+    struct issued *issued = find_issued_locked(server, name);
+
+    if (issued == NULL) {
+        (void)close(fd);
+        return;
+    }
+    if (is_local) {
+        issued->ticket.has_key = false;
+    }
+    adopt_locked(server, issued, fd);
+    explicit_bzero(issued, sizeof *issued);
+}
+
+/* Any local user can send requests, so they are taken without the lock. */
+static void accept_local(struct express_server *server)
+{
+    struct express_local_request request;
+    struct express_ticket ticket = { .has_key = false };
+    const struct issued *issued;
+    int fd;
+
+    if (!express_local_peek(server->local_fd, &request)) {
+        return;
+    }
+    (void)pthread_mutex_lock(&lock);
+    issued = find_issued_locked(server, &request.name);
+    ticket = issued != NULL ? issued->ticket : ticket;
+    (void)pthread_mutex_unlock(&lock);
+    fd = express_local_take(server->local_fd, &request,
+                            ticket.has_key ? &ticket : NULL);
+    explicit_bzero(&ticket, sizeof ticket);
+    if (fd >= 0) {
+        LOCK_GUARD(&lock);
+        redeem_locked(server, &request.name, fd, true);
+    }
+}
+
+void express_accept_locally(bool is_enabled)
+{
+    LOCK_GUARD(&lock);
+    accepts_locally = is_enabled;
 }
 
 /* The port has the same offset in both families. */
@@ -273,7 +329,7 @@ bool express_accept(int listener, int fd)
         greeting + size - name < (ssize_t)sizeof(struct express_name)) {
         return false;
     }
-    redeem_locked(server, name, fd);
+    redeem_locked(server, name, fd, false);
     return true;
 }
 
@@ -311,6 +367,32 @@ static bool has_room_locked(const struct express_server *server,
            n_own + n_own_issued + n_issued < express_budget_left();
 }
 
+/* Begin the ticket's id with the tag of the local socket. The first such id,
+ * which is random, gives the socket its tag before anybody else knows it. */
+static void offer_local_locked(struct express_server *server, uint8_t *id)
+{
+    struct epoll_event event = { EPOLLIN, { .ptr = server } };
+    struct loop *loop = server->loops;
+    int fd;
+
+    if (server->local_fd >= 0) {
+        memcpy(id, server->local_tag, sizeof server->local_tag);
+        return;
+    }
+    fd = loop->is_started || start_loop(loop)
+             ? express_local_listen(id, (uint16_t)rpc_server_port(server->rpc))
+             : -1;
+    if (fd < 0) {
+        return;
+    }
+    server->local_fd = fd;
+    memcpy(server->local_tag, id, sizeof server->local_tag);
+    if (epoll_ctl(loop->epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0) {
+        (void)close(fd);
+        server->local_fd = -1;
+    }
+}
+
 int express_server_issue(struct express_server *server,
                          const struct rpc_caller_record *caller,
                          struct express_ticket *ret_ticket)
@@ -334,7 +416,10 @@ int express_server_issue(struct express_server *server,
     }
     memcpy(ret_ticket->name.magic, EXPRESS_MAGIC,
            sizeof ret_ticket->name.magic);
-    ret_ticket->has_key = server->is_secure;
+    ret_ticket->has_key = server->is_secure ? 1 | psk_stream_ciphers() : 0;
+    if (server->is_secure && accepts_locally) {
+        offer_local_locked(server, ret_ticket->name.id);
+    }
     *issued = (struct issued){ *ret_ticket, *caller, now_ms + TICKET_MS };
     return 0;
 }
@@ -355,6 +440,7 @@ int express_server_new(struct rpc_server *rpc,
     }
     server->rpc = rpc;
     server->is_secure = is_secure;
+    server->local_fd = -1;
     server->n_loops = n_threads;
     for (unsigned i = 0; i < n_threads; i++) {
         server->loops[i].server = server;
@@ -415,6 +501,9 @@ void express_server_free(struct express_server *server)
     (void)pthread_mutex_unlock(&lock);
     for (unsigned i = 0; i < server->n_loops; i++) {
         stop_loop(&server->loops[i]);
+    }
+    if (server->local_fd >= 0) {
+        (void)close(server->local_fd);
     }
     (void)pthread_cond_destroy(&server->emptied);
     explicit_bzero(server->issued, sizeof server->issued);

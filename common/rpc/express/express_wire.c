@@ -439,7 +439,7 @@ struct express_wire *express_wire_new(int fd,
     wire->progress_ms = clock_mono_ms();
     if (ticket->has_key) {
         wire->tls = psk_stream_new(fd, (const uint8_t *)&ticket->name,
-                                   ticket->key, is_server);
+                                   ticket->key, ticket->has_key, is_server);
     } else if (!is_server) {
         memcpy(wire->out.head, &ticket->name, sizeof ticket->name);
         wire->out.n_left = sizeof ticket->name;

@@ -48,7 +48,9 @@ struct express_ticket {
         char magic[sizeof EXPRESS_MAGIC - 1];
         uint8_t id[16];
     } name;
-    uint8_t has_key; /* 0: the cluster does not use TLS */
+    /* 0: the cluster does not use TLS. Otherwise 1, with the bits of the node's
+     * psk_stream_ciphers(), which release 0.6.0 neither sets nor reads. */
+    uint8_t has_key;
     uint8_t key[PSK_STREAM_KEY_SIZE];
 };
 

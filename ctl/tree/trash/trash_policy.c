@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "cli/admin/trash_view.h"
-#include "cli/tree_arguments.h"
+#include "cli/local_mount.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
 #include "ctl/tree/policy_batch.h"
@@ -112,7 +112,7 @@ int trash_follow_policy(const char *path,
                               .identity = identity };
     int rc = -EACCES;
 
-    if (tree_arguments_find_seeds(&call) &&
+    if (local_mount_use(&call, operand) &&
         tree_call_connect(&call, &call.rpc, &call.map, msg) == 0) {
         rc = call.map->feature_level >= FEATURE_LEVEL_TRASH
                  ? trash_follow_policy_as(&call, geteuid(), msg)

@@ -96,9 +96,14 @@ static uint64_t identify(const struct restore *restore)
     return id | 1;
 }
 
+/* The records are shared by all directories, so a client may not change them.
+ */
 static bool can_store_undo(const struct restore *restore)
 {
-    return restore->view.call->map->feature_level >= FEATURE_LEVEL_TRASH_SERIES;
+    const struct tree_call *call = restore->view.call;
+
+    return call->map->feature_level >= FEATURE_LEVEL_TRASH_SERIES &&
+           !tree_path_is_client(call->rpc);
 }
 
 static int load_undo(struct restore *restore)
@@ -422,6 +427,12 @@ static int delete_obsolete(struct restore *restore)
                                      .is_chosen = true };
         }
     }
+    if (obsolete.n_items > 0 && tree_path_is_client(obsolete.call->rpc)) {
+        errmsg_set(obsolete.msg,
+                   "only administrators may restore these S3 "
+                   "versions, because that deletes obsolete ones");
+        return -EACCES;
+    }
     rc = trash_view_store(&obsolete);
     light_client_close(&obsolete.client);
     return rc;
@@ -601,6 +612,8 @@ int trash_restore(const struct tree_call *call, struct errmsg *msg)
     int rc = trash_view_open(&restore.view, call, msg);
 
     if (rc == 0) {
+        path_cache_confine(&restore.live, restore.view.own.path,
+                           restore.view.own.ino);
         rc = run(&restore);
     }
     path_cache_close(&restore.live);

@@ -17,8 +17,10 @@
 #include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/apply/apply_journal.h"
 #include "storaged/meta/apply/apply_slots.h"
 #include "storaged/meta/db/meta_hold.h"
+#include "storaged/meta/db/meta_journal.h"
 #include "storaged/meta/db/meta_range_lease.h"
 #include "storaged/meta/db/meta_receipt.h"
 #include "storaged/meta/db/meta_retention.h"
@@ -387,7 +389,8 @@ static int end_given_up(struct meta_db *db,
     return rc;
 }
 
-/* dispatch(), unless the op that this one depends on has failed. */
+/* dispatch(), unless the op that this one depends on has failed, or the marks
+ * of its journal cover it. */
 static int dispatch_dependent(struct apply *apply)
 {
     const struct meta_session *session =
@@ -404,7 +407,9 @@ static int dispatch_dependent(struct apply *apply)
         }
         result_free(kept);
     }
-    return rc != 0 ? rc : dispatch(apply);
+    rc = rc != 0 ? rc : apply_journal_check(apply);
+    rc = rc != 0 ? rc : dispatch(apply);
+    return rc != 0 ? rc : apply_journal_mark(apply);
 }
 
 static bool is_close_by_shard(const Gabion__Op *op)
@@ -479,7 +484,8 @@ static int apply_once(struct apply *apply)
         apply->result->error = EINPROGRESS;
         return 0;
     }
-    rc = run_handler(apply, dispatch_dependent);
+    rc = apply_journal_begin(apply);
+    rc = rc != 0 ? rc : run_handler(apply, dispatch_dependent);
     if (rc != 0 || is_passing(apply->result) || apply->result->txn != 0) {
         return rc;
     }
@@ -525,6 +531,7 @@ static int apply_op(struct meta_db *db,
                     const Gabion__Batch *batch,
                     size_t index,
                     const Gabion__OpResult *before,
+                    struct meta_journal *journal,
                     Gabion__OpResult **ret_result)
 {
     const Gabion__Op *op = batch->op[index];
@@ -532,7 +539,8 @@ static int apply_op(struct meta_db *db,
                            .op = op,
                            .version = batch->version,
                            .rest = &batch->op[index],
-                           .n_rest = batch->n_op - index };
+                           .n_rest = batch->n_op - index,
+                           .journal = journal };
     int rc;
 
     apply.follows_success = before != NULL && before->error == 0 &&
@@ -573,6 +581,7 @@ int apply_entry(struct meta_db *db,
                 const Gabion__Batch *batch,
                 struct apply_results *ret_results)
 {
+    struct meta_journal journal = { .id = 0 };
     int rc = 0;
 
     assert(db->in_transaction);
@@ -594,13 +603,16 @@ int apply_entry(struct meta_db *db,
         }
         if (rc == 0) {
             rc = apply_op(db, batch, i,
-                          i > 0 ? ret_results->results[i - 1] : NULL,
+                          i > 0 ? ret_results->results[i - 1] : NULL, &journal,
                           &ret_results->results[i]);
             ret_results->n = i + 1;
         }
     }
     if (rc == 0) {
         rc = meta_inode_end_merge(db);
+    }
+    if (rc == 0) {
+        rc = meta_journal_store(db, &journal);
     }
     if (rc == 0) {
         rc = meta_feed_flush(db, 1);

@@ -7,10 +7,15 @@
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply_file.h"
 #include "storaged/meta/apply/apply_flags.h"
+#include "storaged/meta/apply/apply_privileges.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_prealloc.h"
 #include "storaged/meta/db/meta_rewrite.h"
 #include "storaged/meta/usage/rows/parents.h"
+
+/* The attributes that decide who gains what from a privileged inode. */
+#define SET_ATTR_PRIVILEGES \
+    (SET_ATTR_MODE | SET_ATTR_UID | SET_ATTR_GID | SET_ATTR_SIZE)
 
 static int check_set_attr(const Gabion__SetAttr *op,
                           const struct meta_inode *inode)
@@ -87,7 +92,9 @@ int apply_set_plain(struct apply *apply,
         inode->mtime_ns = op->mtime_ns;
     }
     apply_mark_set(apply, inode);
-    return rc;
+    return rc == 0 && (op->valid & SET_ATTR_PRIVILEGES) != 0
+               ? apply_privileges_strip(apply, inode)
+               : rc;
 }
 
 /* Existing data is re-encoded in the background. The default may have changed
@@ -137,6 +144,9 @@ int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op)
     }
     if (rc == 0) {
         rc = check_set_attr(op, &inode);
+    }
+    if (rc == 0 && (op->valid & SET_ATTR_PRIVILEGES) != 0) {
+        rc = apply_privileges_check(apply, &inode);
     }
     if (rc == 0) {
         rc = apply_check_late(apply, &inode);

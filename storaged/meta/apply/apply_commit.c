@@ -35,6 +35,7 @@
 #include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_file.h"
 #include "storaged/meta/apply/apply_flags.h"
+#include "storaged/meta/apply/apply_privileges.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_prealloc.h"
@@ -70,7 +71,11 @@ static int check_objects(struct apply *apply, const Gabion__CommitWrites *op)
         }
         object_id_decode(info->id.data, &id);
         if (!is_id_allowed(apply, &id)) {
-            return -EINVAL;
+            rc = op->n_file > 0
+                     ? apply_check_not_dormant(apply, op->file[0]->ino,
+                                               object_id_session(&id))
+                     : 0;
+            return rc != 0 ? rc : -EINVAL;
         }
         rc = meta_object_create(apply->db, info);
         if (rc != 0) {
@@ -131,8 +136,7 @@ static bool is_extent_valid(const Gabion__CommitWrites *op,
                op->object[extent->object - 1]->size - extent->length;
 }
 
-/* With such a commit a mount checks its session, or resolves a doubt. */
-static bool changes_nothing(const Gabion__FileWrite *file)
+bool apply_write_changes_nothing(const Gabion__FileWrite *file)
 {
     return file->n_extent == 0 && file->n_hole == 0 && !file->sets_size &&
            file->n_preallocated == 0 && file->end == 0 && file->set == NULL &&
@@ -142,7 +146,7 @@ static bool changes_nothing(const Gabion__FileWrite *file)
 static bool is_exempt(const struct apply *apply, const Gabion__FileWrite *file)
 {
     return apply->op->session == 0 ||
-           (changes_nothing(file) &&
+           (apply_write_changes_nothing(file) &&
             meta_db_feature_level(apply->db) >= FEATURE_LEVEL_COHERENCE);
 }
 
@@ -388,6 +392,9 @@ static int write_data(struct apply *apply,
     if (rc == 0) {
         rc = preallocate(apply, file, inode);
     }
+    if (rc == 0) {
+        rc = apply_privileges_strip(apply, inode);
+    }
     inode->data_version++;
     /* The mark protects only the sender's own bytes from late changes, so the
      * sender can be trusted here. */
@@ -549,6 +556,6 @@ int apply_replace_range(struct apply *apply,
     if (rc == 0) {
         rc = apply_note_rewrite(apply->db, content, file, inode);
     }
-    apply_file_touch(apply, inode);
+    rc = rc != 0 ? rc : apply_file_touch(apply, inode);
     return rc != 0 ? rc : apply_file_finish(apply, inode);
 }

@@ -6,17 +6,19 @@
 #include <sys/stat.h>
 
 #include "common/op_flags.h"
+#include "storaged/meta/apply/apply_privileges.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_prealloc.h"
 #include "storaged/meta/db/meta_rewrite.h"
 
-void apply_file_touch(const struct apply *apply, struct meta_inode *inode)
+int apply_file_touch(const struct apply *apply, struct meta_inode *inode)
 {
     inode->data_version++;
     apply_mark_write(apply, inode);
     inode->mtime_ns = apply->op->now_ns;
     inode->ctime_ns = apply->op->now_ns;
+    return apply_privileges_strip(apply, inode);
 }
 
 int apply_file_punch(struct apply *apply,
@@ -111,8 +113,8 @@ int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
     if (extends && end > inode.size) {
         inode.size = end;
     }
-    apply_file_touch(apply, &inode);
-    return apply_file_finish(apply, &inode);
+    rc = apply_file_touch(apply, &inode);
+    return rc != 0 ? rc : apply_file_finish(apply, &inode);
 }
 
 /* ---------------------------------------------------------------- clone */
@@ -135,7 +137,7 @@ static int put_clone(struct apply *apply,
         rc = apply_file_insert(apply, inode, &extent);
     }
     inode->size = end > inode->size ? end : inode->size;
-    apply_file_touch(apply, inode);
+    rc = rc != 0 ? rc : apply_file_touch(apply, inode);
     return rc != 0 ? rc : meta_inode_put(apply->db, inode);
 }
 

@@ -11,7 +11,8 @@
 #define FILE_SIZE_MAX ((uint64_t)INT64_MAX)
 
 /* The bytes of the file have changed. */
-void apply_file_touch(const struct apply *apply, struct meta_inode *inode);
+MUST_CHECK int apply_file_touch(const struct apply *apply,
+                                struct meta_inode *inode);
 
 /* Turn a range into a hole. */
 MUST_CHECK int apply_file_punch(struct apply *apply,

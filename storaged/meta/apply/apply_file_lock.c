@@ -19,8 +19,9 @@
 /* Rows of one file. */
 #define FILE_LOCKS_MAX 4096
 
-#define TYPE_NONE   0u
-#define TYPE_SHARED 1u
+#define TYPE_NONE      0u
+#define TYPE_SHARED    1u
+#define TYPE_EXCLUSIVE 2u
 
 /* The byte that mounts lock for an append. flock(2) never covers it. */
 #define APPEND_BYTE 0
@@ -73,14 +74,42 @@ static int check_conflict(struct apply *apply,
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* Errors: -ENOLCK */
+/* Check the sessions that have a lock which conflicts with `op`, or any lock on
+ * the file if `op` is NULL. Errors: those of apply_check_not_dormant() */
+static int check_no_dormant_locks(struct apply *apply,
+                                  uint64_t ino,
+                                  const Gabion__LockFile *op)
+{
+    const Gabion__LockFile any = { .last = INT64_MAX, .type = TYPE_EXCLUSIVE };
+    const Gabion__LockFile *lock = op != NULL ? op : &any;
+    int64_t holder;
+    int rc = meta_sql_fetch(
+        &apply->db->writer,
+        "SELECT session FROM file_lock WHERE ino = ?1 AND (?2 OR kind = ?3)"
+        " AND first <= ?5 AND last >= ?4 AND (type = 2 OR ?6 = 2)"
+        " AND EXISTS (SELECT 1 FROM meta WHERE key = 'dormant:' || session)",
+        SQL_VALUES(ino, op == NULL, lock->whole, lock->first, lock->last,
+                   lock->type),
+        &holder);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    return apply_check_not_dormant(apply, ino, (uint64_t)holder);
+}
+
+/* Errors: -ENOLCK; -EINPROGRESS a dormant session has to make room */
 static int check_room(struct apply *apply, uint64_t ino)
 {
     uint64_t n = 0;
     int rc =
         meta_db_integer(apply->db, META_FILE_LOCK_COUNT, SQL_VALUES(ino), &n);
 
-    return rc == 0 && n >= FILE_LOCKS_MAX ? -ENOLCK : rc;
+    if (rc != 0 || n < FILE_LOCKS_MAX) {
+        return rc;
+    }
+    rc = check_no_dormant_locks(apply, ino, NULL);
+    return rc != 0 ? rc : -ENOLCK;
 }
 
 static bool has_queues(const struct apply *apply)
@@ -162,11 +191,15 @@ static int check_lease(struct apply *apply, uint64_t ino)
 }
 
 /* A lock that the holder of the lease registers has been granted already, so it
- * passes the queue. Errors: -EBUSY, -ENOLCK */
+ * passes the queue. Errors: -EBUSY, -ENOLCK, -EINPROGRESS */
 static int check_turn(struct apply *apply, const Gabion__LockFile *op)
 {
     int rc = check_conflict(apply, META_FILE_LOCK_OTHER, op);
 
+    if (rc == -EBUSY) {
+        rc = check_no_dormant_locks(apply, op->ino, op);
+        return rc != 0 ? rc : -EBUSY;
+    }
     if (rc == 0) {
         rc = get_lease(apply, op->ino, NULL);
     }
@@ -283,8 +316,16 @@ int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino)
     return rc == -ENOENT ? 0 : rc;
 }
 
+/* The replay of a journal acts for the session that has left it. */
+static bool is_own(const struct apply *apply, uint64_t session)
+{
+    return session == apply->op->session ||
+           (session == apply->op->replays &&
+            meta_db_feature_level(apply->db) >= FEATURE_LEVEL_JOURNALS);
+}
+
 /* Errors: -EBUSY another session has an exclusive lock of this kind on any
- * byte up to `limit` */
+ * byte up to `limit`; -EINPROGRESS that session is dormant */
 static int check_exclusive(struct apply *apply,
                            uint64_t ino,
                            bool whole,
@@ -305,9 +346,10 @@ static int check_exclusive(struct apply *apply,
         if (rc == 0) {
             uint64_t session = meta_sql_u64(row, 0);
 
-            rc = session != apply->op->session ? -EBUSY : 0;
             last = sqlite3_column_int64(row, 4);
             (void)sqlite3_reset(row);
+            rc = apply_check_not_dormant(apply, ino, session);
+            rc = rc == 0 && !is_own(apply, session) ? -EBUSY : rc;
         }
     }
     return rc == -ENOENT ? 0 : rc;
@@ -373,13 +415,47 @@ int apply_release_file_locks(struct apply *apply, uint64_t ino)
                        SQL_VALUES(ino, apply->op->session));
 }
 
-int apply_end_file_locks(struct apply *apply, uint64_t session)
+int apply_check_no_lock_waiters(struct apply *apply)
+{
+    int64_t unused;
+    int rc = meta_sql_fetch(
+        &apply->db->writer,
+        "SELECT 1 FROM file_lock w JOIN file_lock h USING (ino)"
+        " WHERE w.kind > 2 AND w.session <> ?1 AND h.session = ?1"
+        " AND (h.kind = 2 OR (h.kind = w.kind - 3 AND h.first <= w.last"
+        " AND h.last >= w.first AND (h.type = 2 OR w.type = 2)))",
+        SQL_VALUES(apply->op->session), &unused);
+
+    if (rc == 0) {
+        return -EBUSY;
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int wake_all_waiters(struct apply *apply)
 {
     sqlite3_stmt *files = meta_db_statement(apply->db, META_LOCK_WAIT_FILES);
-    int rc = meta_db_run(apply->db, META_FILE_LOCK_END, SQL_VALUES(session));
+    int rc = 0;
 
     SQL_FOR_ROWS (files, &rc) {
         rc = wake_waiters(apply, meta_sql_u64(files, 0));
     }
     return rc;
+}
+
+int apply_end_lock_waits(struct apply *apply)
+{
+    int rc =
+        meta_sql_change(&apply->db->writer,
+                        "DELETE FROM file_lock WHERE kind > 2 AND session = ?1",
+                        SQL_VALUES(apply->op->session));
+
+    return rc != 0 ? rc : wake_all_waiters(apply);
+}
+
+int apply_end_file_locks(struct apply *apply, uint64_t session)
+{
+    int rc = meta_db_run(apply->db, META_FILE_LOCK_END, SQL_VALUES(session));
+
+    return rc != 0 ? rc : wake_all_waiters(apply);
 }

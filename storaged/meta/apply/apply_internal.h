@@ -33,7 +33,8 @@ struct apply {
 
     Gabion__Op *const *rest; /* borrowed: the batch from `op` on */
     size_t n_rest;
-    bool follows_success; /* of an op of the same session and batch */
+    bool follows_success;         /* of an op of the same session and batch */
+    struct meta_journal *journal; /* borrowed: see apply_journal.h */
 };
 
 /* The handlers that cluster/meta/op_table.h names. `op` is the body of
@@ -190,6 +191,9 @@ void apply_mark_removal(const struct apply *apply,
 bool apply_is_removed_by_other(const struct apply *apply,
                                const struct meta_inode *inode);
 
+/* With such a commit a mount checks its session, or resolves a doubt. */
+bool apply_write_changes_nothing(const Gabion__FileWrite *file);
+
 /* Whether Op.is_late is set and in effect. */
 bool apply_is_late(const struct apply *apply);
 
@@ -281,6 +285,19 @@ MUST_CHECK int apply_release_file_locks(struct apply *apply, uint64_t ino);
 
 /* Release the file locks of a session that ends. */
 MUST_CHECK int apply_end_file_locks(struct apply *apply, uint64_t session);
+
+/* Call when something that `session` holds blocks the op. If that session is
+ * dormant, the leader ends it and submits the op again. `ino` is any inode of
+ * the op. Errors: -EINPROGRESS it is dormant */
+MUST_CHECK int apply_check_not_dormant(struct apply *apply,
+                                       uint64_t ino,
+                                       uint64_t session);
+
+/* Errors: -EBUSY another session waits for a lock of the op's session */
+MUST_CHECK int apply_check_no_lock_waiters(struct apply *apply);
+
+/* Remove the session's requests from the queues of all files. */
+MUST_CHECK int apply_end_lock_waits(struct apply *apply);
 
 /* Errors: -EBUSY another session has locked the file or leased its locks */
 MUST_CHECK int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino);

@@ -36,6 +36,7 @@
 #include "cluster/meta/initial_attr.h"
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply_flags.h"
+#include "storaged/meta/apply/apply_privileges.h"
 #include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/db/meta_extra.h"
 
@@ -202,9 +203,15 @@ static int create_new(struct apply *apply,
 {
     struct meta_inode inode = apply_new_inode(apply, op, parent);
     struct apply_acl acl;
-    int rc = apply_inherit_acl(apply, parent, op->umask, &inode, &acl);
+    int rc = apply_privileges_check(apply, &inode);
 
     assert(apply_is_reserved(apply->db, op->ino));
+    if (rc == 0) {
+        rc = apply_privileges_strip(apply, &inode);
+    }
+    if (rc == 0) {
+        rc = apply_inherit_acl(apply, parent, op->umask, &inode, &acl);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -290,6 +297,9 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
     rc = apply_flags_check_entry(apply->op, &parent, 0);
     if (rc == 0) {
         rc = name_edit_check_link(apply, &inode, &op->restores);
+    }
+    if (rc == 0) {
+        rc = apply_privileges_check(apply, &inode);
     }
     if (rc == 0) {
         rc = name_edit_link(apply, &inode, name_of(&dentry), &op->restores,

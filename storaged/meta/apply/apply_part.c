@@ -37,6 +37,7 @@
 
 #include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_flags.h"
+#include "storaged/meta/apply/apply_privileges.h"
 #include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
@@ -263,6 +264,9 @@ static int do_link(struct work *work, const Gabion__TxnStep *step)
 
     if (rc == 0) {
         rc = check_link(work->apply, step, inode);
+    }
+    if (rc == 0 && work->apply->is_trial) { /* the level may rise afterwards */
+        rc = apply_privileges_check(work->apply, &inode->inode);
     }
     if (rc == 0) {
         rc = apply_flags_check_step(step, &inode->inode);

@@ -262,6 +262,56 @@ static int begin_grace(const struct apply *apply, uint64_t id)
                        SQL_VALUES(id, db->counters.next_orphan));
 }
 
+/* The feed's listeners do not wait for the closes of a dormant session. */
+static int begin_dormancy(struct apply *apply)
+{
+    int rc = apply_check_no_lock_waiters(apply);
+
+    if (rc == 0) {
+        rc = meta_session_rows_set_dormant(apply->db, apply->op->session, true);
+    }
+    if (rc == 0 && feed_debts_are_kept(apply)) {
+        rc = feed_debts_end_session(apply);
+    }
+    return rc != 0 ? rc : apply_end_lock_waits(apply);
+}
+
+static int change_dormancy(struct apply *apply, const Gabion__CloseSession *op)
+{
+    if (op->expired && op->dormancy == GABION__DORMANCY__DORMANCY_BEGINS) {
+        return begin_dormancy(apply);
+    }
+    return op->expired && op->dormancy == GABION__DORMANCY__DORMANCY_ENDS
+               ? meta_session_rows_set_dormant(apply->db, apply->op->session,
+                                               false)
+               : -EINVAL;
+}
+
+int apply_check_not_dormant(struct apply *apply, uint64_t ino, uint64_t session)
+{
+    int rc = session != apply->op->session &&
+                     meta_db_feature_level(apply->db) >= FEATURE_LEVEL_DORMANCY
+                 ? meta_session_rows_check_dormant(apply->db, session)
+                 : -ENOENT;
+
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    apply->result->leased = ino;
+    apply->result->holder = session;
+    return -EINPROGRESS;
+}
+
+/* Whether the session's own mount has not closed it, so that some of its ops
+ * may have had no reply. The next mount of a machine closes the session of a
+ * dead one with the highest sequence number. */
+static bool needs_receipts(const struct apply *apply)
+{
+    return apply->op->close_session->expired ||
+           (apply->op->sequence == INT64_MAX &&
+            meta_db_feature_level(apply->db) >= FEATURE_LEVEL_DORMANCY);
+}
+
 int apply_close_session(struct apply *apply, const Gabion__CloseSession *op)
 {
     struct meta_db *db = apply->db;
@@ -271,8 +321,11 @@ int apply_close_session(struct apply *apply, const Gabion__CloseSession *op)
     if (session == NULL) {
         return -ESTALE;
     }
+    if (op->dormancy != GABION__DORMANCY__DORMANCY_UNCHANGED) {
+        return change_dormancy(apply, op);
+    }
     rc = meta_db_run(db, META_SESSION_DELETE, SQL_VALUES(session->id));
-    if (rc == 0 && op->expired) {
+    if (rc == 0 && needs_receipts(apply)) {
         rc = meta_receipt_add_session(db, session);
     }
     if (rc == 0) {

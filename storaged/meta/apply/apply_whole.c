@@ -7,6 +7,7 @@
 #include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/apply/apply_part.h"
+#include "storaged/meta/apply/apply_privileges.h"
 #include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/apply/whole_steps.h"
 #include "storaged/meta/db/meta_extra.h"
@@ -100,6 +101,9 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
         return -EPERM;
     }
     rc = apply_flags_check_op(apply->op, &inode);
+    if (rc == 0 && op->set != NULL) {
+        rc = apply_privileges_check(apply, &inode);
+    }
     if (rc == 0) {
         rc = meta_extra_check_annotation(apply->db, op->ino, &op->expected);
     }
@@ -408,6 +412,7 @@ int apply_publish_file(struct apply *apply,
         inode->uid = op->properties->uid;
         inode->gid = op->properties->gid;
         inode->mtime_ns = apply->op->now_ns;
+        rc = rc != 0 ? rc : apply_privileges_strip(apply, inode);
     }
     return rc != 0 || apply->is_trial ? rc : write_published(apply, op, inode);
 }

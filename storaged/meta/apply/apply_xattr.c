@@ -10,6 +10,7 @@
 #include "common/feature.h"
 #include "proto/wire.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/apply/apply_privileges.h"
 #include "storaged/meta/db/meta_xattr.h"
 
 enum xattr_kind {
@@ -125,8 +126,11 @@ static int check_limits(struct meta_db *db,
 /* Write an inode whose xattrs have changed, and answer with it. */
 static int finish(struct apply *apply, struct meta_inode *inode)
 {
-    int rc = meta_xattr_usage(apply->db, inode->ino, &inode->xattr_usage);
+    int rc = apply_privileges_strip(apply, inode);
 
+    if (rc == 0) {
+        rc = meta_xattr_usage(apply->db, inode->ino, &inode->xattr_usage);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -221,13 +225,17 @@ static int set_plain(struct apply *apply,
     return rc != 0 ? rc : finish(apply, inode);
 }
 
-/* Errors: those of apply_get_mutable() and apply_check_late() */
+/* Errors: those of apply_get_mutable(), apply_privileges_check() and
+ * apply_check_late() */
 static int get_inode(struct apply *apply,
                      uint64_t ino,
                      struct meta_inode *ret_inode)
 {
     int rc = apply_get_mutable(apply, ino, ret_inode);
 
+    if (rc == 0) {
+        rc = apply_privileges_check(apply, ret_inode);
+    }
     return rc != 0 ? rc : apply_check_late(apply, ret_inode);
 }
 

@@ -7,6 +7,7 @@
 #include "cluster/meta/property_table.h"
 #include "cluster/validate/validate.h"
 #include "storaged/meta/apply/apply_feed.h"
+#include "storaged/meta/apply/apply_privileges.h"
 #include "storaged/meta/apply/feed_debts.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
@@ -131,7 +132,7 @@ int name_edit_link(const struct apply *apply,
                    const ProtobufCBinaryData *restores,
                    bool arrives)
 {
-    int rc = 0;
+    int rc;
 
     inode->ctime_ns = apply->op->now_ns;
     if (arrives) {
@@ -149,8 +150,9 @@ int name_edit_link(const struct apply *apply,
     } else {
         return -EBADMSG;
     }
-    if (apply->is_trial) {
-        return 0;
+    rc = apply_privileges_strip(apply, inode);
+    if (rc != 0 || apply->is_trial) {
+        return rc;
     }
     if (restores != NULL && restores->len > 0) {
         rc = trash_take(apply->db, inode->ino, restores);
@@ -240,8 +242,9 @@ int name_edit_move(const struct apply *apply,
     if (meta_inode_is_directory(inode)) {
         inode->parent = new_parent;
     }
-    if (apply->is_trial) {
-        return 0;
+    rc = apply_privileges_strip(apply, inode);
+    if (rc != 0 || apply->is_trial) {
+        return rc;
     }
     rc = trash_note_move(apply->db, &before, new_parent, apply->op->now_ns);
     return rc != 0 ? rc : parents_move(apply->db, inode, lost, gained);

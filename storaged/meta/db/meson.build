@@ -9,6 +9,7 @@ storaged_sources += files(
   'meta_hold.c',
   'meta_inline.c',
   'meta_inode.c',
+  'meta_journal.c',
   'meta_loan.c',
   'meta_lock.c',
   'meta_migrate.c',

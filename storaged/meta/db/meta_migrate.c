@@ -110,6 +110,14 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
     "ALTER TABLE inode ADD COLUMN unwritten;"
     "ALTER TABLE inode ADD COLUMN preallocated;" META_FEED_DEBTS_SCHEMA
     "UPDATE meta SET value = 15 WHERE key = 'format';",
+    [FEATURE_LEVEL_DORMANCY] =
+        "CREATE TABLE journal(client INTEGER, id INTEGER, writer, used,"
+        " settled, last_op, cancelled, forgotten, n_files, is_replayed,"
+        " PRIMARY KEY (client, id)) WITHOUT ROWID;"
+        "CREATE TABLE journal_file(client INTEGER, id INTEGER, last INTEGER,"
+        " ino INTEGER, PRIMARY KEY (client, id, last, ino)) WITHOUT ROWID;"
+        "CREATE TABLE journal_lost(client INTEGER PRIMARY KEY, writer);"
+        "UPDATE meta SET value = 16 WHERE key = 'format';",
 };
 
 /* A migration must succeed on a full disk, so it indexes little more than 1 MB.

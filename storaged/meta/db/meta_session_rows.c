@@ -77,10 +77,33 @@ int meta_session_rows_check_reports_closes(struct meta_db *db, uint64_t session)
                           SQL_VALUES(session), &unused);
 }
 
+int meta_session_rows_set_dormant(struct meta_db *db,
+                                  uint64_t session,
+                                  bool is_dormant)
+{
+    return run(
+        db,
+        is_dormant ? "INSERT OR IGNORE INTO meta(key, value)"
+                     " VALUES ('dormant:' || ?1, ?2)"
+                   : "DELETE FROM meta WHERE key = 'dormant:' || ?1",
+        (int64_t[2]){ (int64_t)session, (int64_t)db->counters.next_orphan },
+        NULL);
+}
+
+int meta_session_rows_check_dormant(struct meta_db *db, uint64_t session)
+{
+    int64_t unused;
+
+    return meta_sql_fetch(&db->writer,
+                          "SELECT 1 FROM meta WHERE key = 'dormant:' || ?1",
+                          SQL_VALUES(session), &unused);
+}
+
 int meta_session_rows_delete(struct meta_db *db, uint64_t session)
 {
     return run(db,
                "DELETE FROM meta WHERE key IN"
-               " ('idle:' || ?1, 'nonce:' || ?1, 'closes:' || ?1)",
+               " ('idle:' || ?1, 'nonce:' || ?1, 'closes:' || ?1,"
+               " 'dormant:' || ?1)",
                (int64_t[2]){ (int64_t)session }, NULL);
 }

@@ -30,5 +30,14 @@ MUST_CHECK int meta_session_rows_set_reports_closes(struct meta_db *db,
 MUST_CHECK int meta_session_rows_check_reports_closes(struct meta_db *db,
                                                       uint64_t session);
 
+/* From feature level 7, "dormant:ID" exists while the session is dormant. It
+ * has the number of the first orphan that was made since. Additional error of
+ * the check: -ENOENT the session is not dormant */
+MUST_CHECK int meta_session_rows_set_dormant(struct meta_db *db,
+                                             uint64_t session,
+                                             bool is_dormant);
+MUST_CHECK int meta_session_rows_check_dormant(struct meta_db *db,
+                                               uint64_t session);
+
 /* Delete the rows of a session that is closed. */
 MUST_CHECK int meta_session_rows_delete(struct meta_db *db, uint64_t session);

@@ -2,6 +2,8 @@ storaged_sources += files(
   'backoff_set.c',
   'busy_files.c',
   'coding_search.c',
+  'dormancy.c',
+  'dormant_orphans.c',
   'extent_mover.c',
   'garbage.c',
   'garbage_gather.c',

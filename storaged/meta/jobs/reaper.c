@@ -4,14 +4,19 @@
 #include <inttypes.h>
 
 #include "common/clock.h"
+#include "common/container.h"
+#include "common/feature.h"
 #include "common/log.h"
+#include "storaged/meta/jobs/dormancy.h"
+#include "storaged/meta/jobs/dormant_orphans.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_cut.h"
-#include "storaged/meta/session/sessions.h"
+#include "storaged/meta/session/session_dormancy.h"
 #include "storaged/meta/snapshot/rows/history_report.h"
 
 /* Maximum orphans per log entry, because other ops wait for it. */
 #define PORTION 64u
+static_assert(PORTION <= DORMANT_ORPHANS_MAX);
 
 /* Entries made in one step. */
 #define ENTRIES_MAX 1024u
@@ -32,6 +37,11 @@
  * that nothing could be committed, which also blocks heartbeats. */
 #define LATE_MS (REAPER_PERIOD_MS + REAP_MS + PRUNE_MS + 2000)
 
+struct reaper {
+    struct shard_job job;
+    struct dormant_orphans dormant;
+};
+
 static int run_reap(struct shard_job *reaper, Gabion__ReapOrphans *body)
 {
     return shard_run_op(reaper->shard, GABION__OP__BODY_REAP_ORPHANS, body);
@@ -40,17 +50,10 @@ static int run_reap(struct shard_job *reaper, Gabion__ReapOrphans *body)
 /* Returns whether the session has been closed. */
 static bool close_session(struct shard_job *reaper, uint64_t id)
 {
-    Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
-    Gabion__Op op = GABION__OP__INIT;
     int error;
-    int rc;
+    int rc = dormancy_submit(reaper->shard, id,
+                             GABION__DORMANCY__DORMANCY_UNCHANGED, &error);
 
-    body.expired = true;
-    op.now_ns = clock_real_ns();
-    op.session = id;
-    op.body_case = GABION__OP__BODY_CLOSE_SESSION;
-    op.close_session = &body;
-    rc = shard_run(reaper->shard, &op, &error);
     rc = rc < 0 ? rc : -error;
     return rc == 0 || rc == -ESTALE;
 }
@@ -98,6 +101,20 @@ static int expire_portion(struct shard_job *reaper, size_t *ret_n)
     }
     *ret_n = n_closed;
     return rc;
+}
+
+/* An evicted mount never returns. */
+static void prepare_dormancy(struct shard_job *reaper)
+{
+    struct cluster_map *map = shard_job_map(reaper);
+
+    if (shard_feature_level(reaper->shard) >= FEATURE_LEVEL_DORMANCY) {
+        sessions_enable_dormancy(reaper->host->sessions);
+    }
+    for (size_t i = 0; i < map->n_evicted; i++) {
+        sessions_allow_dormancy(reaper->host->sessions, map->evicted[i], false);
+    }
+    cluster_map_unref(map);
 }
 
 static int expire(struct shard_job *reaper)
@@ -148,7 +165,9 @@ static int reap_portion(struct shard_job *reaper,
         candidates[i] = (struct sessions_orphan){ .number = orphans[i].number,
                                                   .ino = orphans[i].ino };
     }
-    sessions_find_needed(reaper->host->sessions, candidates, n);
+    dormant_orphans_find_needed(
+        &CONTAINER_OF(reaper, struct reaper, job)->dormant, reaper, candidates,
+        n);
     for (size_t i = 0; i < n; i++) {
         if (!candidates[i].is_needed) {
             inos[body.n_ino++] = candidates[i].ino;
@@ -256,6 +275,7 @@ static int64_t reaper_step(void *context)
     int rc;
 
     pardon_if_late(reaper);
+    prepare_dormancy(reaper);
     rc = expire(reaper);
     if (rc == 0) {
         rc = end_graces(reaper);
@@ -280,7 +300,7 @@ static int64_t reaper_step(void *context)
 
 const struct shard_job_type reaper_job = {
     .name = "reaper",
-    .size = sizeof(struct shard_job),
+    .size = sizeof(struct reaper),
     .pause_ms = REAPER_PERIOD_MS,
     .lead = reaper_step,
 };

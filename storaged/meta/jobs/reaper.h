@@ -6,6 +6,8 @@
  * orphans when woken, at most once per REAPER_PERIOD_MS, and checks the
  * sessions when one may have expired.
  *
+ * A session that may become dormant is passed to the job of dormancy.h instead.
+ *
  * If the reaper wakes up late, the process was stalled and could not receive
  * heartbeats either. All sessions then get a full expiry period again.
  *

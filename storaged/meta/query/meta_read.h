@@ -45,6 +45,7 @@ struct meta_lease_conflict {
     uint64_t waiter; /* session; 0: unknown */
     bool is_read;
     bool is_woken; /* the release of the lease triggers the next attempt */
+    bool can_wait; /* the shard's own work, which ends no dormant session */
 };
 
 /* The lease that has blocked a read on this reader since the previous call. */

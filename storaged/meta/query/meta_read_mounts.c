@@ -46,6 +46,26 @@ int meta_read_idle_sessions(struct meta_reader *reader,
     return rc;
 }
 
+int meta_read_dormant_sessions(struct meta_reader *reader,
+                               uint64_t only,
+                               void (*visit)(void *context,
+                                             uint64_t session,
+                                             uint64_t next_orphan),
+                               void *context)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_sql_query(
+        &reader->sql,
+        "SELECT CAST(substr(key, 9) AS INTEGER) AS session, value FROM meta"
+        " WHERE key > 'dormant:' AND key < 'dormant;' AND ?1 IN (0, session)",
+        SQL_VALUES(only), &rows);
+
+    SQL_FOR_ROWS (rows, &rc) {
+        visit(context, meta_sql_u64(rows, 0), meta_sql_u64(rows, 1));
+    }
+    return rc;
+}
+
 int meta_read_next_session(struct meta_reader *reader, uint64_t *ret_number)
 {
     return meta_reader_integer(reader, READ_NEXT_SESSION, NULL, 0, ret_number);

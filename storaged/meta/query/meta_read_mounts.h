@@ -25,6 +25,15 @@ MUST_CHECK int meta_read_idle_sessions(struct meta_reader *reader,
                                                      uint64_t session),
                                        void *context);
 
+/* Call `visit` for each dormant session, or for the session `only` if that is
+ * not 0. Errors: those of meta_read.h */
+MUST_CHECK int meta_read_dormant_sessions(struct meta_reader *reader,
+                                          uint64_t only,
+                                          void (*visit)(void *context,
+                                                        uint64_t session,
+                                                        uint64_t next_orphan),
+                                          void *context);
+
 /* Read the number from which shard 0 numbers new sessions. Errors: those of
  * SQLite */
 MUST_CHECK int meta_read_next_session(struct meta_reader *reader,

@@ -144,7 +144,8 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_STATS] = "SELECT n_inodes, n_objects, applied,"
                    " (SELECT count(*) FROM object INDEXED BY object_garbage"
                    "  WHERE live = 0),"
-                   " (SELECT count(*) FROM session),"
+                   " (SELECT count(*) FROM session) - (SELECT count(*) FROM"
+                   "  meta WHERE key > 'dormant:' AND key < 'dormant;'),"
                    " (SELECT count(*) FROM repair),"
                    " (SELECT count(*) FROM repair WHERE margin <= 0),"
                    " (SELECT min(margin) FROM repair),"
@@ -419,6 +420,18 @@ int meta_reader_check_lease(struct meta_reader *reader,
     return meta_reader_check_bytes(reader, inode, session, BYTE_SET_ALL);
 }
 
+/* A reader without a session caches nothing, and the cluster's own jobs are
+ * such readers. They see what is committed, as after the end of the holder's
+ * session. Errors: -ENOENT the holder is not dormant */
+static int pass_dormant(struct meta_reader *reader, uint64_t holder)
+{
+    int64_t unused;
+
+    return meta_sql_fetch(&reader->sql,
+                          "SELECT 1 FROM meta WHERE key = 'dormant:' || ?1",
+                          SQL_VALUES(holder), &unused);
+}
+
 int meta_reader_check_bytes(struct meta_reader *reader,
                             const struct meta_inode *inode,
                             uint64_t session,
@@ -434,6 +447,11 @@ int meta_reader_check_bytes(struct meta_reader *reader,
             &holder);
     }
     if (rc != 0 || holder == 0 || holder == session) {
+        return rc;
+    }
+    rc = session == 0 && holder == inode->lease ? pass_dormant(reader, holder)
+                                                : -ENOENT;
+    if (rc != -ENOENT) {
         return rc;
     }
     reader->leased =

@@ -14,6 +14,7 @@
 #include "common/container.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/service/lease_service_impl.h"
+#include "storaged/meta/session/session_dormancy.h"
 
 /* The interval of checks, besides those after each release. */
 #define CHECK_MS 20
@@ -37,8 +38,12 @@ static void add_holder(void *context, const struct meta_lease_conflict *lease)
     const struct meta_lease_conflict probe = {
         .ino = (lease->ino | ino_sequence(UINT64_MAX)) - flush->next_probe++,
         .holder = lease->holder,
+        .can_wait = true,
     };
 
+    if (sessions_is_dormant(flush->service->sessions, lease->holder)) {
+        return;
+    }
     if (ARRAY_GROW(&flush->sessions, flush->n) != 0 ||
         ARRAY_GROW(&flush->probes, flush->n) != 0) {
         flush->rc = -ENOMEM;

@@ -10,6 +10,7 @@
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/service/lease_service_impl.h"
 #include "storaged/meta/session/running_programs.h"
+#include "storaged/meta/session/session_dormancy.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 /* How often held requests are checked for timeouts. */
@@ -223,10 +224,18 @@ void lease_service_notify(struct lease_service *service, uint64_t session)
     }
 }
 
+bool lease_service_claim(struct lease_service *service, uint64_t holder)
+{
+    return sessions_claim(service->sessions, holder);
+}
+
 void lease_service_block(struct lease_service *service,
                          const struct meta_lease_conflict *conflict)
 {
     lease_queue_block(service->source.queue, conflict);
+    if (!conflict->can_wait) {
+        (void)sessions_claim(service->sessions, conflict->holder);
+    }
     lease_service_notify(service, conflict->holder);
 }
 
@@ -238,6 +247,7 @@ int lease_service_await_turn(struct lease_service *service,
     int rc = lease_queue_await_turn(service->source.queue, request->ino,
                                     request->session, holder, pause_ms);
 
+    (void)sessions_claim(service->sessions, holder);
     lease_service_notify(service, holder);
     return rc;
 }
@@ -287,6 +297,7 @@ void lease_service_lead(struct lease_service *service, bool leads)
 }
 
 int lease_service_new(struct shard *shard,
+                      struct sessions *sessions,
                       struct shared_leases *shared_leases,
                       struct recall_channels *channels,
                       struct lease_service **ret_service)
@@ -299,6 +310,7 @@ int lease_service_new(struct shard *shard,
         return -ENOMEM;
     }
     service->shard = shard;
+    service->sessions = sessions;
     service->source.channels = channels;
     service->source.shard = shard_number(shard);
     service->source.shared_leases = shared_leases;

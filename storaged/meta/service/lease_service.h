@@ -8,6 +8,7 @@
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
 #include "storaged/meta/service/recall_channel.h"
+#include "storaged/meta/session/sessions.h"
 #include "storaged/meta/session/shared_leases.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
@@ -16,6 +17,7 @@ struct lease_service;
 
 /* All arguments are borrowed. Errors: -ENOMEM */
 MUST_CHECK int lease_service_new(struct shard *shard,
+                                 struct sessions *sessions,
                                  struct shared_leases *shared_leases,
                                  struct recall_channels *channels,
                                  struct lease_service **ret_service);
@@ -49,13 +51,17 @@ void lease_service_lead(struct lease_service *service, bool leads);
 void lease_service_applied(struct lease_service *service,
                            const Gabion__Batch *batch);
 
-/* As lease_queue_block() and lease_queue_await_turn(), and send the recall. */
+/* As lease_queue_block() and lease_queue_await_turn(), and send the recall.
+ * They end the holder's session if it is dormant. */
 void lease_service_block(struct lease_service *service,
                          const struct meta_lease_conflict *conflict);
 MUST_CHECK int lease_service_await_turn(struct lease_service *service,
                                         const Gabion__GetAttrRequest *request,
                                         uint64_t holder,
                                         int64_t *pause_ms);
+
+/* A lock of `holder` is wanted. As sessions_claim(). */
+bool lease_service_claim(struct lease_service *service, uint64_t holder);
 
 /* Serve and consume an AwaitRecall request of a live session. */
 void lease_service_await_recall(struct lease_service *service,

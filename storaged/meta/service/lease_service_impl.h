@@ -9,6 +9,7 @@
 
 struct lease_service {
     struct shard *shard;         /* borrowed */
+    struct sessions *sessions;   /* borrowed */
     struct txn_shard *timer;     /* borrowed */
     struct recall_source source; /* its queue is owned */
     struct legacy_recall legacy;

@@ -184,6 +184,13 @@ static int take_granted(struct space *space, uint64_t session, uint64_t bytes)
     return rc;
 }
 
+/* A mount has reported success for a granted op. It cannot return a file's
+ * lease until the shard has accepted the locks that it has granted under it. */
+static bool is_trusted_grant(const Gabion__Op *op)
+{
+    return op->is_granted && session_number_client(op->session) == 0;
+}
+
 /* The bytes of the extents, inline data and values that the ops add. */
 static uint64_t payload_of(const Gabion__SubmitRequest *request)
 {
@@ -268,7 +275,8 @@ int meta_admission_take(struct meta_admission *admission,
         } else {
             bytes += room_for(request->op[i]);
         }
-        if (kept_rows_of(request->op[i]) == KEEPS_ALWAYS) {
+        if (kept_rows_of(request->op[i]) == KEEPS_ALWAYS &&
+            !is_trusted_grant(request->op[i])) {
             removed += HISTORY_BYTES;
         }
     }

@@ -7,6 +7,7 @@
 #include "common/coarse_set.h"
 #include "storaged/meta/feed/feed_service.h"
 #include "storaged/meta/service/meta_mounts.h"
+#include "storaged/meta/session/session_dormancy.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
 
@@ -73,7 +74,7 @@ static int probe_closes(struct close_probe *probe,
 }
 
 /* Record what the mount reports. Errors: -EINVAL; those of
- * sessions_heartbeat() */
+ * sessions_heartbeat() and sessions_refuse_heartbeat() */
 static int record(const struct meta_heartbeat_target *target,
                   struct meta_heartbeat *heartbeat)
 {
@@ -88,8 +89,14 @@ static int record(const struct meta_heartbeat_target *target,
                             request->orphans_seen, request->held,
                             request->n_held);
     if (rc != 0) {
-        return rc;
+        return rc == -ESTALE ? sessions_refuse_heartbeat(target->sessions,
+                                                         request->session,
+                                                         request->if_dormant)
+                             : rc;
     }
+    sessions_allow_dormancy(target->sessions, request->session,
+                            request->if_dormant !=
+                                GABION__IF_DORMANT__IF_DORMANT_END);
     sessions_replace(target->sessions, request->session, request->replaces);
     if (known != NULL) {
         sessions_complete_known(target->sessions, request->session, known->key,

@@ -103,8 +103,9 @@ void meta_mounts_record(struct sessions *sessions,
 }
 
 struct listing {
-    struct sessions *sessions;     /* borrowed */
-    struct cluster_map *map;       /* counted; may be NULL */
+    struct sessions *sessions; /* borrowed */
+    struct cluster_map *map;   /* counted; may be NULL */
+    bool lists_dormant;
     Gabion__ListMountsReply reply; /* owns its mounts */
 };
 
@@ -125,6 +126,10 @@ static int add_mount(void *context,
     if (rc != 0) {
         return rc == -ESTALE ? 0 : rc; /* being opened or closed */
     }
+    if (note.is_dormant && !listing->lists_dormant) {
+        free(note.bytes);
+        return 0;
+    }
     info = gabion__mount_info__unpack(NULL, note.size, note.bytes);
     free(note.bytes);
     if (info == NULL) {
@@ -134,6 +139,7 @@ static int add_mount(void *context,
     info->session = session;
     info->opened_ns = opened_ns;
     info->idle_ms = (uint64_t)note.idle_ms;
+    info->is_dormant = note.is_dormant;
     info->evicted =
         listing->map != NULL && cluster_map_is_evicted(listing->map, session);
     info->host = strdup(host);
@@ -145,7 +151,10 @@ void meta_mounts_serve(struct shard *shard,
                        const struct cluster_view *view,
                        struct rpc_request *rpc)
 {
+    const Gabion__ListMountsRequest *request =
+        (const void *)rpc_request_message(rpc);
     struct listing listing = {
+        .lists_dormant = request->lists_dormant,
         .sessions = sessions,
         .map = view != NULL ? view->map(view->context) : NULL,
     };

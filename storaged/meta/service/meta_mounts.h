@@ -7,7 +7,8 @@
  *
  * The session is not closed early, because its mount may rely on its leases and
  * locks until the session can have expired. It expires when its heartbeats are
- * refused, unless the mount sees the map and closes it first. */
+ * refused, unless the mount sees the map and closes it first. It does not
+ * become dormant. */
 #pragma once
 
 #include "common/err.h"

@@ -6,13 +6,15 @@
 
 #include "common/log.h"
 #include "storaged/meta/query/meta_read_slots.h"
+#include "storaged/meta/session/session_dormancy.h"
 
 static void recall_lease(void *leases, const struct meta_lease_conflict *lease)
 {
     lease_service_block(leases, lease);
 }
 
-/* The sessions may have any of the imported inodes open. */
+/* The sessions may have any of the imported inodes open. One that never
+ * attaches must not stay as a dormant session. */
 static int add_sessions(struct meta_reader *reader, struct sessions *sessions)
 {
     uint64_t *ids = NULL;
@@ -21,6 +23,9 @@ static int add_sessions(struct meta_reader *reader, struct sessions *sessions)
 
     for (size_t i = 0; i < n && (rc == 0 || rc == -EEXIST); i++) {
         rc = sessions_add(sessions, ids[i]);
+        if (rc == 0) {
+            sessions_allow_dormancy(sessions, ids[i], false);
+        }
     }
     free(ids);
     sessions_forget_known(sessions);
@@ -39,6 +44,10 @@ void meta_moves_applied(struct shard *shard,
     if (!is_freeze && op->action != GABION__SLOT_ACTION__SLOTS_ACTIVATE &&
         (op->chunk == NULL || !op->chunk->is_last)) {
         return;
+    }
+    /* A mount that woke here would rely on locks that the target has ended. */
+    if (is_freeze) {
+        sessions_deny_dormancy(sessions);
     }
     rc = shard_reader_take(shard, &reader);
     if (rc == 0) {

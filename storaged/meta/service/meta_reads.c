@@ -13,6 +13,7 @@
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
+#include "storaged/access/visibility.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_census.h"
 #include "storaged/meta/query/meta_read_find.h"
@@ -25,6 +26,7 @@
 #include "storaged/meta/snapshot/catalog.h"
 #include "storaged/meta/snapshot/changes.h"
 #include "storaged/meta/trash/trash_read.h"
+#include "storaged/state/cluster_view.h"
 
 /* How long a read waits for a transaction or a lease, and the bounds of the
  * exponential backoff between its attempts. */
@@ -40,6 +42,7 @@ struct meta_reads {
     struct healer *healer;               /* borrowed, as the next */
     struct rewriter *rewriter;
     struct coding_search *codings;
+    const struct cluster_view *view; /* borrowed; NULL without a cluster */
 };
 
 static bool is_ino(uint64_t ino)
@@ -324,6 +327,24 @@ static int look_up_dot(struct meta_reader *reader,
     return rc;
 }
 
+/* The only read whose reply depends on the caller. */
+static int read_visible_trash(struct meta_reader *reader,
+                              const struct pending *pending,
+                              ProtobufCMessage **ret_reply)
+{
+    const struct cluster_view *view = pending->reads->view;
+    struct cluster_map *map = view->map(view->context);
+    const struct visibility visibility = visibility_of(pending->rpc, map);
+    Gabion__ReadTrashReply *reply = NULL;
+    int rc = trash_read_visible(reader,
+                                (const void *)rpc_request_message(pending->rpc),
+                                &visibility, &reply);
+
+    cluster_map_unref(map);
+    *ret_reply = (ProtobufCMessage *)reply;
+    return rc;
+}
+
 /* Run the call on the last commit. `*ret_reply` is to be freed after 0. */
 static int run(struct pending *pending,
                ProtobufCMessage **ret_reply,
@@ -337,7 +358,10 @@ static int run(struct pending *pending,
         if (pending->awaits_directory) {
             rc = look_up_dot(reader, pending, ret_reply);
         }
-        if (!pending->awaits_directory) {
+        if (rpc_request_method(pending->rpc) == &rpc_meta_read_trash &&
+            pending->reads->view != NULL) {
+            rc = read_visible_trash(reader, pending, ret_reply);
+        } else if (!pending->awaits_directory) {
             rc = call_handler(reader, pending->rpc, ret_reply);
         }
         *ret_conflict = meta_reader_take_conflict(reader);
@@ -374,6 +398,19 @@ static void enqueue(struct pending *pending,
         conflict->is_read = true;
         conflict->is_woken = true;
         lease_service_block(leases, conflict);
+    }
+}
+
+/* A lock of a dormant session is not reported: the session ends instead. */
+static void claim_lock(const struct pending *pending, ProtobufCMessage *message)
+{
+    Gabion__FindLockReply *reply = (Gabion__FindLockReply *)message;
+
+    if (message->descriptor == &gabion__find_lock_reply__descriptor &&
+        reply->lock != NULL &&
+        reply->session != meta_mounts_session(pending->rpc) &&
+        lease_service_claim(pending->reads->lease_service, reply->session)) {
+        reply->error = EINPROGRESS;
     }
 }
 
@@ -467,6 +504,7 @@ static void read_ready(struct shard_read *read, int rc)
     rc = run(pending, &reply, &conflict);
     if (rc == 0) {
         enqueue(pending, &conflict, reply);
+        claim_lock(pending, reply);
     }
     if (rc == 0 && meta_reply_get_error(reply) == EINPROGRESS) {
         protobuf_c_message_free_unpacked(reply, NULL);
@@ -609,6 +647,7 @@ int meta_reads_new(struct shard *shard,
                    struct txn_shard *txns,
                    struct shared_leases *shared_leases,
                    struct lease_service *lease_service,
+                   const struct cluster_view *view,
                    struct meta_reads **ret_reads)
 {
     struct meta_reads *reads = calloc(1, sizeof *reads);
@@ -620,6 +659,7 @@ int meta_reads_new(struct shard *shard,
     reads->txns = txns;
     reads->shared_leases = shared_leases;
     reads->lease_service = lease_service;
+    reads->view = view;
     *ret_reads = reads;
     return 0;
 }

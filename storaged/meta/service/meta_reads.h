@@ -20,6 +20,7 @@
 #define META_DIR_LIMIT    4096u
 #define META_LAYOUT_LIMIT 8192u
 
+struct cluster_view;
 struct meta_reads;
 
 /* All arguments are borrowed. `txns` schedules the retry of a read that a
@@ -28,6 +29,7 @@ MUST_CHECK int meta_reads_new(struct shard *shard,
                               struct txn_shard *txns,
                               struct shared_leases *shared_leases,
                               struct lease_service *lease_service,
+                              const struct cluster_view *view,
                               struct meta_reads **ret_reads);
 
 /* Set the background jobs on which ShardStats reports; all are borrowed.

@@ -10,11 +10,13 @@
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/op_flags.h"
+#include "storaged/meta/jobs/dormancy.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/service/meta_moves.h"
 #include "storaged/meta/service/meta_service_impl.h"
 #include "storaged/meta/session/lease_rules.h"
+#include "storaged/meta/session/session_dormancy.h"
 #include "storaged/meta/session/session_loader.h"
 
 /* ------------------------------------------------------- committed entries */
@@ -275,6 +277,14 @@ static void reply_after_recalls(void *context,
                         reply);
 }
 
+/* sessions_change_cb */
+static void wake_dormancy(void *context)
+{
+    struct meta_service *service = context;
+
+    worker_wake(&service->dormancy->worker);
+}
+
 static int jobs_new(struct meta_service *service,
                     const struct meta_service_config *config)
 {
@@ -297,6 +307,8 @@ static int jobs_new(struct meta_service *service,
                                  .reply_after_recalls = reply_after_recalls,
                                  .context = service };
     service->reaper = shard_job_new(jobs, &reaper_job);
+    service->dormancy = shard_job_new(jobs, &dormancy_job);
+    sessions_on_change(service->sessions, wake_dormancy, service);
     service->garbage = shard_job_new(jobs, &garbage_job);
     service->healer = shard_job_new(jobs, &healer_job);
     service->rewriter = shard_job_new(jobs, &rewriter_job);
@@ -359,8 +371,9 @@ static int parts_new(struct meta_service *service,
     }
     if (rc == 0) {
         session_loader_connect(service->sessions, service->shared_leases);
-        rc = lease_service_new(service->shard, service->shared_leases,
-                               config->channels, &service->lease_service);
+        rc = lease_service_new(service->shard, service->sessions,
+                               service->shared_leases, config->channels,
+                               &service->lease_service);
     }
     if (rc == 0) {
         rc = submit_new(service, config);
@@ -370,7 +383,7 @@ static int parts_new(struct meta_service *service,
                                 meta_submit_txns(service->submit));
         rc = meta_reads_new(service->shard, meta_submit_txns(service->submit),
                             service->shared_leases, service->lease_service,
-                            &service->reads);
+                            config->view, &service->reads);
     }
     if (rc == 0) {
         rc = meta_pause_new(service->shard, meta_submit_txns(service->submit),

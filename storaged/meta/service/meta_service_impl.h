@@ -40,6 +40,7 @@ struct meta_service {
 
     struct shard_jobs jobs; /* owns the jobs below */
     struct shard_job *reaper;
+    struct shard_job *dormancy;
     struct garbage *garbage;
     struct healer *healer;
     struct rewriter *rewriter;

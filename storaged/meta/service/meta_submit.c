@@ -16,6 +16,7 @@
 #include "storaged/meta/feed/feed_service.h"
 #include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/session/lease_rules.h"
+#include "storaged/meta/session/session_dormancy.h"
 #include "storaged/meta/session/session_limits.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_serve.h"
@@ -95,20 +96,35 @@ static bool has_only_probes(const Gabion__SubmitRequest *request)
     return has;
 }
 
-/* Whether a client that is no administrator claims to manage retention, the
- * trash, a mirror or an undo. */
+static bool is_closing(const Gabion__SubmitRequest *request)
+{
+    return request->n_op > 0 &&
+           request->op[0]->body_case == GABION__OP__BODY_CLOSE_SESSION;
+}
+
+/* A dormant session can be probed and closed without being woken.
+ * Errors: those of sessions_touch() */
+static int check_session(struct sessions *sessions,
+                         const Gabion__SubmitRequest *request,
+                         uint64_t session)
+{
+    return session == 0 || has_only_probes(request) ||
+                   (is_closing(request) && request->n_op == 1 &&
+                    sessions_is_dormant(sessions, session))
+               ? 0
+               : sessions_touch(sessions, session);
+}
+
+/* Whether a client that is no administrator claims to manage retention, a
+ * mirror or an undo. */
 static bool exceeds_role(const struct rpc_request *rpc,
                          const Gabion__SubmitRequest *request)
 {
     struct rpc_caller caller;
 
     for (size_t i = 0; i < request->n_op; i++) {
-        const Gabion__Op *op = request->op[i];
-
         if (request->is_of_mirror || request->is_undo ||
-            op->manages_retention ||
-            (op->body_case == GABION__OP__BODY_LINK &&
-             op->link->restores.len > 0)) {
+            request->op[i]->manages_retention) {
             return rpc_request_caller(rpc, &caller) == 0 &&
                    caller.role.kind == ROLE_CLIENT;
         }
@@ -175,6 +191,8 @@ static void note_session(struct meta_submit *submit,
                       ? sessions_add_new
                       : sessions_add)(submit->config.sessions, result->ino);
 
+        sessions_allow_dormancy(submit->config.sessions, result->ino,
+                                op->open_session->may_be_dormant);
         /* -EEXIST: a retry. After -ENOMEM the session expires under the next
          * leader. */
         result->error = rc == -EEXIST ? 0 : -rc;
@@ -406,9 +424,7 @@ static void begin(struct meta_submit *submit,
     submission->rpc = rpc;
     submission->session = session;
     submission->wants_grant = request->wants_grant && session != 0;
-    submission->is_closing =
-        request->n_op > 0 &&
-        request->op[0]->body_case == GABION__OP__BODY_CLOSE_SESSION;
+    submission->is_closing = is_closing(request);
     submission->request = (struct shard_request){ .ops = request->op,
                                                   .n_ops = request->n_op,
                                                   .done = submit_done };
@@ -450,8 +466,7 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
             "only administrators may manage mirrors, retention or the trash");
         return;
     }
-    if (session != 0 && !has_only_probes(request) &&
-        sessions_touch(submit->config.sessions, session) < 0) {
+    if (check_session(submit->config.sessions, request, session) < 0) {
         meta_reply_error(rpc, ESTALE, "the session has expired");
         return;
     }

@@ -76,6 +76,12 @@ static void op_is_done(void *context,
     if (op->body_case == GABION__OP__BODY_OPEN_SESSION &&
         op->open_session->takes_shares) {
         shared_leases_open(context, result->ino);
+    } else if (op->body_case == GABION__OP__BODY_CLOSE_SESSION &&
+               op->close_session->dormancy !=
+                   GABION__DORMANCY__DORMANCY_UNCHANGED) {
+        shared_leases_set_dormant(context, op->session,
+                                  op->close_session->dormancy ==
+                                      GABION__DORMANCY__DORMANCY_BEGINS);
     } else if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
         shared_leases_close(context, op->session);
     } else if (is_freeze(op)) {

@@ -3,15 +3,18 @@
 #include <errno.h>
 
 #include "cluster/meta/op_table.h"
+#include "storaged/meta/session/session_dormancy.h"
 
-/* An op that comes again, for a session that it has opened, counts nothing. */
+/* An op that comes again, for a session that it has opened, counts nothing.
+ * A dormant session gives way to a new one. */
 static int check_sessions(struct sessions *sessions, const Gabion__Op *op)
 {
     uint32_t client = op->open_session->client;
     size_t max = client != 0 ? SESSIONS_OF_CLIENT_MAX : SESSIONS_OF_OTHERS_MAX;
 
     return sessions_count(sessions, client) < max ||
-                   sessions_touch(sessions, op->session) == 0
+                   sessions_touch(sessions, op->session) == 0 ||
+                   sessions_claim_oldest(sessions, client)
                ? 0
                : -EUSERS;
 }

@@ -4,10 +4,24 @@
 
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_mounts.h"
+#include "storaged/meta/session/session_dormancy.h"
 
 static void set_idle(void *shared_leases, uint64_t session)
 {
     shared_leases_set_idle(shared_leases, session, true);
+}
+
+struct tables {
+    struct sessions *sessions;           /* borrowed */
+    struct shared_leases *shared_leases; /* borrowed */
+};
+
+static void set_dormant(void *context, uint64_t session, uint64_t next_orphan)
+{
+    const struct tables *tables = context;
+
+    sessions_note_dormant(tables->sessions, session, next_orphan);
+    shared_leases_set_dormant(tables->shared_leases, session, true);
 }
 
 int session_loader_run(struct shard *shard,
@@ -33,6 +47,11 @@ int session_loader_run(struct shard *shard,
     }
     if (rc == 0) {
         rc = meta_read_idle_sessions(reader, set_idle, shared_leases);
+    }
+    if (rc == 0) {
+        rc = meta_read_dormant_sessions(
+            reader, 0, set_dormant,
+            &(struct tables){ sessions, shared_leases });
     }
     shard_reader_release(shard, reader);
     free(ids);

@@ -12,61 +12,10 @@
 #include "common/coarse_set.h"
 #include "common/sorted.h"
 #include "common/thread/lock_guard.h"
-#include "storaged/meta/session/mapped_uses.h"
+#include "storaged/meta/session/sessions_impl.h"
 
 /* See sessions_use_quota(). */
 #define RECOUNT_MS 1000
-
-/* A session is quiet after this part of the expiry. */
-#define QUIET_PART 3
-
-/* A live session, or an expired one in its grace period. */
-struct session {
-    uint64_t id;
-    int64_t heard_ms; /* last sign of life, or the start of the grace period */
-    struct coarse_set known;
-    bool is_complete;   /* `known` has all inodes that the mount may hold */
-    bool is_requested;  /* see sessions_request_known() */
-    int64_t request_ms; /* no such request before this time */
-
-    /* While it lives. */
-    int64_t active_ms;     /* of its last read or op */
-    uint64_t orphan_kept;  /* the highest that was kept because it is known */
-    uint64_t orphans_seen; /* as of the last heartbeat */
-    uint64_t *held; /* owned, ascending: inodes open, as of that heartbeat */
-    size_t n_held;
-    uint8_t *note; /* owned: see sessions_set_note() */
-    size_t note_size;
-    uint64_t room;      /* see sessions_set_quota() */
-    int64_t recount_ms; /* no recount before this time */
-    size_t n_ops;       /* submitted since `ops_since_ms` */
-    int64_t ops_since_ms;
-    int64_t writer_until_ms; /* see sessions_note_ops(); 0: not counted */
-    uint64_t previous;       /* see sessions_replace() */
-    bool expired;            /* marked; waits for its CloseSession */
-
-    /* In its grace period. */
-    uint64_t next_orphan; /* see sessions_begin_grace() */
-    bool is_replaced;     /* see sessions_replace() */
-};
-
-struct table {
-    struct session **entries; /* owned, ascending ids */
-    size_t n;
-};
-
-struct sessions {
-    int64_t expiry_ms;
-    int64_t (*mono_ms)(void);
-    pthread_mutex_t lock; /* guards all below */
-    int64_t attended_ms;  /* sessions_detect_stall(); -1: not yet, or there
-                             were no sessions to attend to */
-    struct table live;
-    struct table graces;
-    struct mapped_uses mapped;
-    uint32_t n_writers;
-    int64_t writers_until_ms; /* `n_writers` needs no recount before */
-};
 
 int sessions_new(int64_t expiry_ms,
                  int64_t (*mono_ms)(void),
@@ -175,7 +124,7 @@ void sessions_free(struct sessions *sessions)
     }
 }
 
-static struct session *find_locked(struct sessions *sessions, uint64_t id)
+struct session *sessions_find_locked(struct sessions *sessions, uint64_t id)
 {
     return find(&sessions->live, id);
 }
@@ -194,7 +143,8 @@ static int add(struct sessions *sessions, uint64_t id, bool is_new)
     struct session session = { .id = id,
                                .heard_ms = sessions->mono_ms(),
                                .active_ms = sessions->mono_ms(),
-                               .is_requested = true };
+                               .is_requested = true,
+                               .may_be_dormant = !is_new };
 
     if (!is_new) {
         mark_incomplete(&session, session.heard_ms);
@@ -227,17 +177,17 @@ void sessions_remove(struct sessions *sessions, uint64_t id)
     const struct session *session;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
     sessions->n_writers -= session != NULL && session->writer_until_ms != 0;
     erase(&sessions->live, id);
 }
 
-/* Restart the session's timeout. NULL if it is unknown or has expired. */
+/* Restart the session's timeout. NULL unless it is awake. */
 static struct session *touch_locked(struct sessions *sessions, uint64_t id)
 {
-    struct session *session = find_locked(sessions, id);
+    struct session *session = sessions_find_locked(sessions, id);
 
-    if (session == NULL || session->expired) {
+    if (session == NULL || session->state != SESSION_AWAKE) {
         return NULL;
     }
     session->heard_ms = sessions->mono_ms();
@@ -250,7 +200,10 @@ size_t sessions_count(struct sessions *sessions, uint32_t client)
 
     LOCK_GUARD(&sessions->lock);
     for (size_t i = 0; i < sessions->live.n; i++) {
-        n += session_number_client(sessions->live.entries[i]->id) == client;
+        const struct session *session = sessions->live.entries[i];
+
+        n += session_number_client(session->id) == client &&
+             (!session->has_slept || session_is_dormant(session));
     }
     return n;
 }
@@ -260,7 +213,7 @@ void sessions_set_quota(struct sessions *sessions, uint64_t id, uint64_t n)
     struct session *session;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
     if (session != NULL) {
         session->room = n;
         session->recount_ms = sessions->mono_ms() + RECOUNT_MS;
@@ -273,7 +226,7 @@ int sessions_use_quota(struct sessions *sessions, uint64_t id, uint64_t n)
     int rc = 0;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
     if (session != NULL && session->room >= n) {
         session->room -= n;
     } else if (session != NULL) {
@@ -288,7 +241,7 @@ void sessions_note_ops(struct sessions *sessions, uint64_t id, size_t n)
     struct session *session;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
     if (session != NULL) {
         session->active_ms = now_ms;
         if (now_ms - session->ops_since_ms >= SESSIONS_WRITER_MS) {
@@ -328,7 +281,7 @@ uint32_t sessions_count_writers(struct sessions *sessions, uint64_t except)
     if (now_ms >= sessions->writers_until_ms) {
         recount_writers_locked(sessions, now_ms);
     }
-    own = find_locked(sessions, except);
+    own = sessions_find_locked(sessions, except);
     return sessions->n_writers - (own != NULL && own->writer_until_ms != 0);
 }
 
@@ -379,7 +332,7 @@ void sessions_set_note(struct sessions *sessions,
     uint8_t *note;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
     note = session != NULL ? realloc(session->note, size + 1) : NULL;
     if (note != NULL) {
         session->note = memcpy(note, bytes, size);
@@ -403,9 +356,10 @@ int sessions_get_note(struct sessions *sessions,
     int rc = -ESTALE;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
     if (session != NULL) {
         ret_note->idle_ms = sessions->mono_ms() - session->heard_ms;
+        ret_note->is_dormant = session->has_slept;
         ret_note->size = session->note_size;
         ret_note->bytes = malloc(session->note_size + 1);
         rc = ret_note->bytes != NULL ? 0 : -ENOMEM;
@@ -423,19 +377,10 @@ void sessions_note_read(struct sessions *sessions, uint64_t id)
     struct session *session;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
     if (session != NULL) {
         session->active_ms = sessions->mono_ms();
     }
-}
-
-/* Whether the session needs only the orphans that it knows. */
-static bool is_selective(const struct sessions *sessions,
-                         const struct session *session,
-                         int64_t now_ms)
-{
-    return session->is_complete &&
-           now_ms - session->active_ms >= sessions->expiry_ms / QUIET_PART;
 }
 
 bool sessions_must_see_orphans(struct sessions *sessions, uint64_t id)
@@ -443,9 +388,9 @@ bool sessions_must_see_orphans(struct sessions *sessions, uint64_t id)
     const struct session *session;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
     return session == NULL || session->orphan_kept > session->orphans_seen ||
-           !is_selective(sessions, session, sessions->mono_ms());
+           !session_is_selective(sessions, session, sessions->mono_ms());
 }
 
 void sessions_disclose(struct sessions *sessions, uint64_t id, uint64_t ino)
@@ -454,7 +399,7 @@ void sessions_disclose(struct sessions *sessions, uint64_t id, uint64_t ino)
 
     LOCK_GUARD(&sessions->lock);
     session = find(&sessions->graces, id);
-    session = session != NULL ? session : find_locked(sessions, id);
+    session = session != NULL ? session : sessions_find_locked(sessions, id);
     if (session != NULL) {
         coarse_set_add(&session->known, ino);
     }
@@ -466,7 +411,7 @@ bool sessions_request_known(struct sessions *sessions, uint64_t id)
     bool is_requested;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
     is_requested = session != NULL && !session->is_complete &&
                    sessions->mono_ms() >= session->request_ms;
     if (is_requested) {
@@ -484,7 +429,7 @@ void sessions_complete_known(struct sessions *sessions,
     struct session *session;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
     if (session != NULL && session->is_requested) {
         coarse_set_merge(&session->known, keys, n_keys, shift);
         session->is_requested = false;
@@ -516,10 +461,16 @@ int64_t sessions_detect_stall(struct sessions *sessions, int64_t gap_ms)
     gap = sessions->attended_ms >= 0 ? now - sessions->attended_ms : 0;
     if (sessions->attended_ms < 0 || gap > gap_ms) {
         for (size_t i = 0; i < sessions->live.n; i++) {
-            sessions->live.entries[i]->heard_ms = now;
+            struct session *session = sessions->live.entries[i];
+
+            if (session->has_slept) {
+                session->expired_ms += gap;
+            } else {
+                session->heard_ms = now;
+            }
         }
         for (size_t i = 0; i < sessions->graces.n; i++) {
-            sessions->graces.entries[i]->heard_ms += gap;
+            sessions->graces.entries[i]->expired_ms += gap;
         }
     }
     sessions->attended_ms =
@@ -540,10 +491,18 @@ size_t sessions_expired(struct sessions *sessions,
     for (size_t i = 0; i < sessions->live.n && n < max; i++) {
         struct session *session = sessions->live.entries[i];
 
-        if (now - session->heard_ms >= sessions->expiry_ms) {
-            session->expired = true;
+        if (session->state == SESSION_AWAKE &&
+            now - session->heard_ms >= sessions->expiry_ms) {
+            session_enter_locked(sessions, session,
+                                 sessions->has_dormancy &&
+                                         session->may_be_dormant
+                                     ? SESSION_DOZING
+                                     : SESSION_EXPIRED);
+        } else if (session->state == SESSION_DORMANT &&
+                   now - session->expired_ms >= SESSIONS_DORMANT_MS_MAX) {
+            session_enter_locked(sessions, session, SESSION_CLAIMED);
         }
-        if (session->expired) {
+        if (session->state == SESSION_EXPIRED) {
             ret_ids[n++] = session->id;
         }
     }
@@ -557,12 +516,14 @@ int64_t sessions_next_expiry_ms(struct sessions *sessions)
 
     LOCK_GUARD(&sessions->lock);
     for (size_t i = 0; i < sessions->live.n; i++) {
-        heard_ms = MIN(heard_ms, sessions->live.entries[i]->heard_ms);
+        if (!session_is_dormant(sessions->live.entries[i])) {
+            heard_ms = MIN(heard_ms, sessions->live.entries[i]->heard_ms);
+        }
     }
-    if (sessions->live.n > 0) {
+    if (heard_ms != INT64_MAX) {
         left = heard_ms + sessions->expiry_ms - sessions->mono_ms();
         left = left > 0 ? left : 0;
-    } else if (sessions->graces.n > 0) {
+    } else if (sessions->live.n + sessions->graces.n > 0) {
         left = sessions->expiry_ms;
     }
     return left;
@@ -575,16 +536,20 @@ int sessions_begin_grace(struct sessions *sessions,
                          uint64_t next_orphan)
 {
     struct session grace = { .id = id,
-                             .heard_ms = sessions->mono_ms(),
+                             .expired_ms = sessions->mono_ms(),
                              .next_orphan = next_orphan };
     struct session *live;
     int rc;
 
     (void)pthread_mutex_lock(&sessions->lock);
-    live = find_locked(sessions, id);
+    live = sessions_find_locked(sessions, id);
     if (live != NULL) {
         grace.known = live->known;
         grace.is_complete = live->is_complete;
+    }
+    if (live != NULL && live->has_slept && live->next_orphan != 0) {
+        grace.expired_ms = live->expired_ms;
+        grace.next_orphan = live->next_orphan;
     }
     rc = insert(&sessions->graces, &grace);
     if (rc == 0 && live != NULL) {
@@ -597,27 +562,29 @@ int sessions_begin_grace(struct sessions *sessions,
 void sessions_replace(struct sessions *sessions, uint64_t id, uint64_t previous)
 {
     struct session *session;
+    struct session *lost;
     struct session *grace;
 
     LOCK_GUARD(&sessions->lock);
-    session = find_locked(sessions, id);
+    session = sessions_find_locked(sessions, id);
+    lost = sessions_find_locked(sessions, previous);
     grace = find(&sessions->graces, previous);
     if (session != NULL && previous != 0 && session->previous != previous) {
         session->previous = previous;
         mark_incomplete(session, sessions->mono_ms());
     }
-    if (session != NULL && grace != NULL &&
-        session_number_client(id) == session_number_client(previous)) {
+    if (session == NULL ||
+        session_number_client(id) != session_number_client(previous)) {
+        return;
+    }
+    if (grace != NULL) {
         grace->is_replaced = true;
     }
-}
-
-static bool has_lasted(const struct sessions *sessions,
-                       const struct session *grace,
-                       int64_t n_periods)
-{
-    return sessions->mono_ms() - grace->heard_ms >=
-           n_periods * sessions->expiry_ms;
+    /* A late heartbeat of the lost session names the newer one. */
+    if (sessions->has_dormancy && lost != NULL && previous < id &&
+        lost->state < SESSION_CLAIMED) {
+        session_enter_locked(sessions, lost, SESSION_CLAIMED);
+    }
 }
 
 size_t sessions_grace_over(struct sessions *sessions,
@@ -631,7 +598,7 @@ size_t sessions_grace_over(struct sessions *sessions,
         const struct session *grace = sessions->graces.entries[i];
 
         if (grace->is_replaced ||
-            has_lasted(sessions, grace, SESSIONS_GRACE_PERIODS)) {
+            session_has_lasted(sessions, grace, SESSIONS_GRACE_PERIODS)) {
             ret_ids[n++] = grace->id;
         }
     }
@@ -642,102 +609,4 @@ void sessions_end_grace(struct sessions *sessions, uint64_t id)
 {
     LOCK_GUARD(&sessions->lock);
     erase(&sessions->graces, id);
-}
-
-/* ------------------------------------------------------------------ orphans */
-
-/* The orphans that sessions_find_needed() examines. */
-struct portion {
-    struct sessions_orphan *orphans; /* borrowed */
-    size_t n;
-    uint64_t ino_min;
-    uint64_t ino_max;
-};
-
-/* Keep the orphans with numbers from `first` to `last` that the session may
- * know. Returns the highest of those numbers, or 0. */
-static uint64_t keep_known(const struct session *session,
-                           uint64_t first,
-                           uint64_t last,
-                           const struct portion *portion)
-{
-    uint64_t highest = 0;
-
-    if (session->is_complete &&
-        !coarse_set_may_overlap(&session->known, portion->ino_min,
-                                portion->ino_max)) {
-        return 0;
-    }
-    for (size_t i = 0; i < portion->n; i++) {
-        struct sessions_orphan *orphan = &portion->orphans[i];
-
-        if (orphan->number >= first && orphan->number <= last &&
-            (!session->is_complete ||
-             coarse_set_may_contain(&session->known, orphan->ino))) {
-            orphan->is_needed = true;
-            highest = MAX(highest, orphan->number);
-        }
-    }
-    return highest;
-}
-
-static void keep_held(const struct session *session,
-                      const struct portion *portion)
-{
-    for (size_t i = 0; session->n_held > 0 && i < portion->n; i++) {
-        struct sessions_orphan *orphan = &portion->orphans[i];
-
-        if (SEARCH(session->held, session->n_held, by_u64, orphan->ino) !=
-            NULL) {
-            orphan->is_needed = true;
-        }
-    }
-}
-
-static void keep_for_live_locked(struct sessions *sessions,
-                                 const struct portion *portion)
-{
-    int64_t now_ms = sessions->mono_ms();
-    uint64_t seen_min = UINT64_MAX;
-
-    for (size_t i = 0; i < sessions->live.n; i++) {
-        struct session *session = sessions->live.entries[i];
-
-        keep_held(session, portion);
-        if (is_selective(sessions, session, now_ms)) {
-            uint64_t highest = keep_known(session, session->orphans_seen + 1,
-                                          UINT64_MAX, portion);
-
-            session->orphan_kept = MAX(session->orphan_kept, highest);
-        } else {
-            seen_min = MIN(seen_min, session->orphans_seen);
-        }
-    }
-    for (size_t i = 0; i < portion->n; i++) {
-        portion->orphans[i].is_needed |= portion->orphans[i].number > seen_min;
-    }
-}
-
-void sessions_find_needed(struct sessions *sessions,
-                          struct sessions_orphan *orphans,
-                          size_t n)
-{
-    struct portion portion = { orphans, n, UINT64_MAX, 0 };
-
-    for (size_t i = 0; i < n; i++) {
-        orphans[i].is_needed = false;
-        portion.ino_min = MIN(portion.ino_min, orphans[i].ino);
-        portion.ino_max = MAX(portion.ino_max, orphans[i].ino);
-    }
-    LOCK_GUARD(&sessions->lock);
-    keep_for_live_locked(sessions, &portion);
-    for (size_t i = 0; i < sessions->graces.n; i++) {
-        const struct session *grace = sessions->graces.entries[i];
-
-        (void)keep_known(grace, 0,
-                         has_lasted(sessions, grace, SESSIONS_GRACE_ALL_PERIODS)
-                             ? grace->next_orphan - 1
-                             : UINT64_MAX,
-                         &portion);
-    }
 }

@@ -17,6 +17,11 @@
  * early when the mount returns with a new session. The database lists these
  * sessions too, and a new leader gives each a full grace period.
  *
+ * A session that becomes dormant (session_dormancy.h) instead keeps its orphans
+ * for the same periods. After them, it keeps those that its mount has reported
+ * as open, and those that it knows from before it became quiet, unless the
+ * cluster is short of space.
+ *
  * A mount can hold only inodes that replies have named, so the leader records
  * those as the session's *known* inodes. A session is *quiet* if it has made no
  * read or op for a third of the expiry, so that no such reply is in flight. A
@@ -57,8 +62,8 @@ void sessions_clear(struct sessions *sessions);
 /* Remove a closed session. An unknown session is ignored. */
 void sessions_remove(struct sessions *sessions, uint64_t id);
 
-/* Count the sessions of a confined client or, if `client` is 0, those of all
- * other clients (cluster/meta/session_number.h). */
+/* Count the sessions, also dormant ones, of a confined client or, if `client`
+ * is 0, those of all other clients (cluster/meta/session_number.h). */
 size_t sessions_count(struct sessions *sessions, uint32_t client);
 
 /* sessions_set_quota() sets the session's quota: how many more locks and leases
@@ -71,7 +76,8 @@ MUST_CHECK int sessions_use_quota(struct sessions *sessions,
                                   uint64_t id,
                                   uint64_t n);
 
-/* Record activity of the session. Errors: -ESTALE unknown or expired */
+/* Record activity of the session. Errors: -ESTALE unknown, expired or dormant
+ */
 MUST_CHECK int sessions_touch(struct sessions *sessions, uint64_t id);
 
 /* A session is a *writer* for SESSIONS_WRITER_MS after it has submitted
@@ -85,7 +91,7 @@ uint32_t sessions_count_writers(struct sessions *sessions, uint64_t except);
 
 /* Record activity and replace the mount's reported state: the highest orphan
  * number that it has seen, and the `n_held` unlinked inodes that it has open
- * (copied). Errors: -ESTALE unknown or expired; -ENOMEM */
+ * (copied). Errors: -ESTALE unknown, expired or dormant; -ENOMEM */
 MUST_CHECK int sessions_heartbeat(struct sessions *sessions,
                                   uint64_t id,
                                   uint64_t orphans_seen,
@@ -123,6 +129,7 @@ struct sessions_note {
     uint8_t *bytes; /* owned */
     size_t size;
     int64_t idle_ms; /* since the session's last activity */
+    bool is_dormant;
 };
 
 /* Replace the note with a copy of `bytes`. Does nothing if the session is
@@ -150,9 +157,10 @@ bool sessions_note_mapped(struct sessions *sessions,
  * returns 0, as it does on the first call at which sessions exist. */
 int64_t sessions_detect_stall(struct sessions *sessions, int64_t gap_ms);
 
-/* Mark the sessions that have timed out. List up to `max` of all marked
- * sessions, in ascending order, and return their number. A marked session is
- * rejected from then on, but keeps its orphans until sessions_remove(). */
+/* Mark the sessions that have timed out, unless they become dormant. List up to
+ * `max` of all marked sessions, in ascending order, and return their number. A
+ * marked session is rejected from then on, but keeps its orphans until
+ * sessions_remove(). */
 size_t sessions_expired(struct sessions *sessions,
                         uint64_t *ret_ids,
                         size_t max);
@@ -165,7 +173,8 @@ MUST_CHECK int sessions_begin_grace(struct sessions *sessions,
                                     uint64_t next_orphan);
 
 /* Record that the live session `id` belongs to the mount that has lost
- * `previous`. Ignored if the two belong to different confined clients. */
+ * `previous`, which is claimed (session_dormancy.h). Ignored if the two belong
+ * to different confined clients. */
 void sessions_replace(struct sessions *sessions,
                       uint64_t id,
                       uint64_t previous);
@@ -178,7 +187,7 @@ size_t sessions_grace_over(struct sessions *sessions,
 void sessions_end_grace(struct sessions *sessions, uint64_t id);
 
 /* Milliseconds until the next session may expire, 0 when one is due; -1 when
- * there is no session, live or in its grace period. */
+ * there is no session, open or in its grace period. */
 int64_t sessions_next_expiry_ms(struct sessions *sessions);
 
 struct sessions_orphan {
@@ -191,3 +200,8 @@ struct sessions_orphan {
 void sessions_find_needed(struct sessions *sessions,
                           struct sessions_orphan *orphans,
                           size_t n);
+
+/* As sessions_find_needed(), for a cluster that is short of space. */
+void sessions_find_essential(struct sessions *sessions,
+                             struct sessions_orphan *orphans,
+                             size_t n);

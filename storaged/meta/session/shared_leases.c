@@ -66,7 +66,8 @@ static bool is_released_locked(void *context, uint64_t session, uint64_t number)
 {
     const struct holder *holder = find_holder_locked(context, session);
 
-    return holder == NULL || holder->is_idle || holder->acked >= number;
+    return holder == NULL || holder->is_idle || holder->is_dormant ||
+           holder->acked >= number;
 }
 
 static bool is_waiting_locked(struct shared_leases *shared_leases,
@@ -421,6 +422,20 @@ void shared_leases_set_idle(struct shared_leases *shared_leases,
     if (holder != NULL) {
         holder->is_idle = is_idle;
         holder->until_ms = is_idle ? 0 : holder->until_ms;
+    }
+}
+
+void shared_leases_set_dormant(struct shared_leases *shared_leases,
+                               uint64_t session,
+                               bool is_dormant)
+{
+    struct holder *holder;
+
+    LOCK_GUARD(&shared_leases->lock);
+    holder = find_holder_locked(shared_leases, session);
+    if (holder != NULL) {
+        holder->is_dormant = is_dormant;
+        holder->until_ms = is_dormant ? 0 : holder->until_ms;
     }
 }
 

@@ -18,6 +18,7 @@
  * 5. A session that is *idle* has no term, so no session waits for it. Its
  *    leases are still recalled, and it can use the others in its next term.
  *    The database lists the idle sessions, so that this holds for a new leader.
+ *    The same goes for dormant sessions.
  *
  * All other state is only in the leader's memory. The RPC layer is in
  * lease_service.h. Thread-safe; nothing blocks. */
@@ -73,6 +74,12 @@ void shared_leases_close(struct shared_leases *shared_leases, uint64_t session);
 void shared_leases_set_idle(struct shared_leases *shared_leases,
                             uint64_t session,
                             bool is_idle);
+
+/* Report that the session has become dormant, and so has no term, or that it
+ * has woken. */
+void shared_leases_set_dormant(struct shared_leases *shared_leases,
+                               uint64_t session,
+                               bool is_dormant);
 
 /* Report that the inode is being changed on behalf of `session`, which keeps
  * its own lease; 0 stands for the shard itself. The session has to wait only if

@@ -25,8 +25,9 @@ struct holder {
     size_t n_inos;
     uint64_t *programs; /* owned, ascending: see running_programs.h */
     size_t n_programs;
-    bool is_idle;   /* see shared_leases_set_idle() */
-    bool is_listed; /* in shared_leases.news */
+    bool is_idle;    /* see shared_leases_set_idle() */
+    bool is_dormant; /* see shared_leases_set_dormant() */
+    bool is_listed;  /* in shared_leases.news */
 };
 
 /* The shares of an inode form a ring. One of them is in shared_leases.by_ino

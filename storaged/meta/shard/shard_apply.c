@@ -273,6 +273,8 @@ static void report_conflicts(struct shard *shard,
             .holder = result->holder,
             .waiter = op->session,
             .is_woken = op->session != 0 && !op_has(op, OP_BY_COORDINATOR),
+            .can_wait = op->session == 0 &&
+                        op->body_case == GABION__OP__BODY_COMMIT_WRITES,
         };
 
         if (leased.ino != 0 && shard->config.leased != NULL) {

@@ -7,6 +7,7 @@
 #include "cluster/meta/trash_key.h"
 #include "common/feature.h"
 #include "proto/wire.h"
+#include "storaged/access/visibility.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
@@ -42,6 +43,7 @@ struct query {
     Gabion__TrashEntry after;
     int64_t now_ms;
     const Gabion__ReadTrashRequest *request; /* borrowed; chooses `text` */
+    struct visibility visibility;
 };
 
 /* Frozen slots count, because their next shard does not list them yet. */
@@ -51,6 +53,28 @@ static bool is_here(const struct meta_reader *reader, sqlite3_stmt *row)
         meta_slots_state(&reader->slots, meta_sql_u64(row, 0));
 
     return state == META_SLOT_SERVED || state == META_SLOT_FROZEN;
+}
+
+/* The directory of a confined client may itself be in the trash, under a name
+ * in a directory that the client may not see. */
+static bool is_visible(const struct query *query, sqlite3_stmt *row)
+{
+    ProtobufCBinaryData key;
+    uint8_t bytes[TRASH_KEY_MAX];
+
+    if (!visibility_has(&query->visibility, meta_sql_u64(row, 0))) {
+        return false;
+    }
+    if (!query->visibility.is_confined || query->text == stored_rules) {
+        return true;
+    }
+    key = (ProtobufCBinaryData){ (size_t)sqlite3_column_bytes(row, 1), bytes };
+    if (key.len == 0 || key.len > sizeof bytes) {
+        return false;
+    }
+    memcpy(bytes, sqlite3_column_blob(row, 1), key.len);
+    return trash_key_is_valid(&key) &&
+           visibility_has(&query->visibility, trash_key_parent(&key));
 }
 
 static int add_entry(struct meta_reader *reader,
@@ -104,9 +128,10 @@ static int add_rule(Gabion__ReadTrashReply *reply, sqlite3_stmt *row)
 
 static int list_ancestors(struct meta_reader *reader,
                           sqlite3_stmt *row,
-                          uint64_t ino,
+                          const struct query *query,
                           Gabion__ReadTrashReply *reply)
 {
+    uint64_t ino = query->after.ino;
     int rc = meta_slots_check(&reader->slots, ino);
 
     while (rc == 0 && ino != 0 && meta_reader_owns(reader, ino) &&
@@ -118,6 +143,9 @@ static int list_ancestors(struct meta_reader *reader,
             (void)sqlite3_reset(row);
         }
         ino = rc == 0 ? reply->rule[reply->n_rule - 1]->parent : 0;
+        if (rc == 0 && !visibility_has(&query->visibility, ino)) {
+            ino = reply->rule[reply->n_rule - 1]->parent = 0;
+        }
     }
     return rc == 0 && reply->n_rule == 0 ? -ERR_SLOT_MOVED : rc;
 }
@@ -138,7 +166,7 @@ static int list_page(struct meta_reader *reader,
         meta_sql_bind_bytes(rows, 3, after->key.data, after->key.len);
     }
     SQL_FOR_ROWS_WHILE (rows, &rc, !is_last) {
-        if (is_here(reader, rows)) {
+        if (is_here(reader, rows) && is_visible(query, rows)) {
             rc = has_rules ? add_rule(reply, rows)
                            : add_entry(reader, reply, rows);
             is_last = reply->n_entry + reply->n_rule == TRASH_PAGE_MAX ||
@@ -149,6 +177,7 @@ static int list_page(struct meta_reader *reader,
 }
 
 static int list_moves(struct meta_reader *reader,
+                      const struct visibility *visibility,
                       uint64_t ino,
                       Gabion__ReadTrashReply *reply)
 {
@@ -166,7 +195,9 @@ static int list_moves(struct meta_reader *reader,
             return -ENOMEM;
         }
         move->ino = ino;
-        move->parent = meta_sql_u64(rows, 0);
+        move->parent = visibility_has(visibility, meta_sql_u64(rows, 0))
+                           ? meta_sql_u64(rows, 0)
+                           : 0;
         move->moved_ns = sqlite3_column_int64(rows, 1);
     }
     return rc;
@@ -215,7 +246,7 @@ static int list_places(struct meta_reader *reader,
         return rc;
     }
     reply->is_selective = true;
-    reply->total = (uint64_t)counts[0];
+    reply->total = query->visibility.is_confined ? 0 : (uint64_t)counts[0];
     for (size_t i = 0;
          rc == 0 && i < request->n_place && reply->n_entry < TRASH_PAGE_MAX;
          i++) {
@@ -259,9 +290,8 @@ static int list_rows(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    rc = query->text == one_rule
-             ? list_ancestors(reader, rows, query->after.ino, reply)
-             : list_page(reader, rows, query, reply);
+    rc = query->text == one_rule ? list_ancestors(reader, rows, query, reply)
+                                 : list_page(reader, rows, query, reply);
     (void)sqlite3_reset(rows);
     return rc;
 }
@@ -294,7 +324,7 @@ static int serve(struct meta_reader *reader,
     query.after.ino = request->directory;
     rc = list_rows(reader, &query, reply);
     for (size_t i = 0; rc == 0 && has_series && i < reply->n_rule; i++) {
-        rc = list_moves(reader, reply->rule[i]->ino, reply);
+        rc = list_moves(reader, &query.visibility, reply->rule[i]->ino, reply);
     }
     return rc;
 }
@@ -340,10 +370,20 @@ int trash_read(struct meta_reader *reader,
                const Gabion__ReadTrashRequest *request,
                Gabion__ReadTrashReply **ret_reply)
 {
+    return trash_read_visible(reader, request, &(struct visibility){ 0 },
+                              ret_reply);
+}
+
+int trash_read_visible(struct meta_reader *reader,
+                       const Gabion__ReadTrashRequest *request,
+                       const struct visibility *visibility,
+                       Gabion__ReadTrashReply **ret_reply)
+{
     const struct query query = { .after = { .ino = request->after_ino,
                                             .key = request->after_key },
                                  .now_ms = INT64_MAX,
-                                 .request = request };
+                                 .request = request,
+                                 .visibility = *visibility };
 
     return run(reader, &query, ret_reply);
 }
@@ -353,7 +393,8 @@ int trash_read_due(struct meta_reader *reader,
                    int64_t now_ms,
                    Gabion__ReadTrashReply **ret_reply)
 {
-    return run(reader, &(struct query){ entries_by_end, *after, now_ms, NULL },
+    return run(reader,
+               &(struct query){ entries_by_end, *after, .now_ms = now_ms },
                ret_reply);
 }
 

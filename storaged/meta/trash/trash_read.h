@@ -4,10 +4,19 @@
 
 #include "storaged/meta/query/meta_read.h"
 
-/* Meta.ReadTrash. */
+struct visibility;
+
+/* Meta.ReadTrash, for a caller that sees everything. */
 MUST_CHECK int trash_read(struct meta_reader *reader,
                           const Gabion__ReadTrashRequest *request,
                           Gabion__ReadTrashReply **ret_reply);
+
+/* The same for any caller. What it may not see is left out, so that only the
+ * last page is short, and the `total` of a confined client is 0. */
+MUST_CHECK int trash_read_visible(struct meta_reader *reader,
+                                  const Gabion__ReadTrashRequest *request,
+                                  const struct visibility *visibility,
+                                  Gabion__ReadTrashReply **ret_reply);
 
 /* Read a page of the entries that follow `after` by end, inode and key, up to
  * the first one that ends later than `now_ms`. New entries thus come first.

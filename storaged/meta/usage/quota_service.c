@@ -1,7 +1,9 @@
 #include "storaged/meta/usage/quota_service.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -11,8 +13,10 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/sorted.h"
+#include "common/text/path.h"
 #include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
+#include "storaged/access/visibility.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/usage/quota_ledger.h"
 #include "storaged/meta/usage/quota_sweep.h"
@@ -437,6 +441,53 @@ Gabion__ListQuotasReply *quota_service_figures(struct quota_service *service)
     return figures;
 }
 
+/* The stored path may be from before a move into the client's directory. A
+ * quota that has such a path and no files may be that of a removed directory of
+ * an earlier realm with the same number. */
+static bool confine_quota(const struct visibility *visibility,
+                          Gabion__Quota *quota)
+{
+    char path[PATH_MAX];
+
+    if (quota->kind != GABION__QUOTA_KIND__QUOTA_DIRECTORY ||
+        !visibility_has(visibility, quota->id)) {
+        return false;
+    }
+    (void)snprintf(path, sizeof path, "%.*s", (int)quota->path.len,
+                   quota->path.len > 0 ? (const char *)quota->path.data : "");
+    if (path_is_within(path, visibility->path)) {
+        return true;
+    }
+    quota->path.len = 0;
+    return quota->id == visibility->root || quota->files > 0;
+}
+
+/* Remove what the caller may not see. The figures of users and groups, and the
+ * largest directories, cover the whole filesystem. */
+static void confine_figures(const struct quota_service *service,
+                            const struct rpc_request *rpc,
+                            Gabion__ListQuotasReply *reply)
+{
+    struct cluster_map *map = shard_job_map(&service->job);
+    const struct visibility visibility = visibility_of(rpc, map);
+    size_t n = 0;
+
+    for (size_t i = 0; i < reply->n_quota; i++) {
+        if (!visibility.is_confined ||
+            confine_quota(&visibility, reply->quota[i])) {
+            reply->quota[n++] = reply->quota[i];
+        } else {
+            gabion__quota__free_unpacked(reply->quota[i], NULL);
+        }
+    }
+    reply->n_quota = n;
+    while (visibility.is_confined && reply->n_largest > 0) {
+        gabion__directory_usage__free_unpacked(
+            reply->largest[--reply->n_largest], NULL);
+    }
+    cluster_map_unref(map);
+}
+
 int quota_service_list(struct quota_service *service, struct rpc_request *rpc)
 {
     const Gabion__ListQuotasRequest *request =
@@ -455,6 +506,7 @@ int quota_service_list(struct quota_service *service, struct rpc_request *rpc)
     if (reply == NULL) {
         return -ENOMEM;
     }
+    confine_figures(service, rpc, reply);
     reply->ticket = ticket;
     reply->is_measured = is_measured;
     rpc_reply(rpc, &reply->base, NULL, 0, 0);

@@ -7,6 +7,7 @@
 # shellcheck source=tests/mount/clock_lib.sh
 . "$helpers/clock_lib.sh"
 short_form_cluster 3 2
+mounts_need dir_placement=spread
 PATH=$build/storaged:$PATH # for what gabion hands over to it
 
 write_files() {
@@ -39,8 +40,7 @@ check_all() {
     gabion fsck >"$work/fsck" || fail "$1: fsck: $(cat "$work/fsck")"
 }
 
-up_and_mount --tls --set orphan_after=5
-be_admin
+up_and_mount --set orphan_after=5
 mkdir "$mnt/kept"
 cp -a "$top/cluster" "$mnt/kept/"
 ! is_long_form || cp -a "$top/common" "$mnt/kept/"

@@ -5,6 +5,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 2
+mounts_need dir_placement=spread
 [ "$(id -u)" -eq 0 ] || exit 77 # needs small filesystems
 PATH=$build/storaged:$PATH
 
@@ -83,8 +84,13 @@ rm -r "$mnt/tree"
 wait_until 120 keeps 4 || fail "the restored backup is not held: $(gabion df)"
 
 echo "the next backup, which expires"
-gabion backup --keep 2s "$work/short" >/dev/null
-wait_until 120 has 0 hold || fail "holds remain"
+# A backup that expires before its command has ended does not release the earlier one.
+ends_all_holds() {
+    rm -rf "$work/short"
+    gabion backup --keep 2s "$work/short" >/dev/null || fail "no backup"
+    wait_until 60 has 0 hold
+}
+wait_until 150 ends_all_holds || fail "holds remain"
 wait_until 120 has 0 object || fail "objects remain"
 
 echo "a full cluster"

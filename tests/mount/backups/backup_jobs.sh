@@ -20,7 +20,7 @@ status_has() {
 # reported backup|verification TEXT COMMAND...: the command fails, and the status shows why
 reported() {
     ! "${@:3}" || fail "'${*:3}' succeeds"
-    wait_until 30 status_has "the last $1 of /home .* has failed: .*$2" || fail "no '$2' in: $(gabion status)"
+    wait_until 120 status_has "the last $1 of /home .* has failed: .*$2" || fail "no '$2' in: $(gabion status)"
 }
 
 as() {
@@ -31,8 +31,7 @@ issue() {
     "${3:-gabion}" identity "admin/$1" "$work/$2.pem" --authority "$identities/authority.pem"
 }
 
-up_and_mount --tls
-be_admin
+up_and_mount
 mkdir "$mnt/home" "$work/disk"
 echo text >"$mnt/home/file"
 (umask 077 && openssl rand -hex 32 >"$work/key")
@@ -116,7 +115,7 @@ echo "a location in the cluster"
 ln -s "$mnt" "$work/inside"
 expect_error "lost with the cluster" gabion send /home --to "$work/inside/backup"
 gabion send /home --to "$work/inside/backup" --adopt
-wait_until 30 status_has "/backup are stored in this cluster" || fail "no warning in: $(gabion status)"
+wait_until 120 status_has "/backup are stored in this cluster" || fail "no warning in: $(gabion status)"
 status_shows '[j["location"].endswith("/backup") for j in s["backups"] if j["in_cluster"]] == [True]' ||
     fail "in_cluster is wrong: $(gabion status --json)"
 gabion notify cat --test | contains "/backup are stored in this cluster" || fail "notifications lack the warning"

@@ -124,7 +124,8 @@ copy_all() {
 }
 
 mkdir -p "$mnt/home/a"
-gabion2 mirror add "127.0.0.1:$((port + 1)):/home" /mirror
+admit_mirrors
+add_mirror2 "127.0.0.1:$((port + 1)):/home" /mirror
 head -c 1M /dev/urandom >"$mnt/home/a/changed"
 ln "$mnt/home/a/changed" "$mnt/home/link"
 copy_all 1 ''

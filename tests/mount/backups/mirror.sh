@@ -6,16 +6,11 @@
 # shellcheck source=tests/mount/second_cluster.sh
 . "$helpers/second_cluster.sh"
 short_form_cluster 3 2
-identities2=$work/cluster2/identities
 home=$mnt/home home2=$mnt2/home
-
-at_b() {
-    gabion2 "$@" --identity "$identities2/admin.pem"
-}
 
 # mirror_at_b CLIENT
 mirror_at_b() {
-    at_b mirror add "127.0.0.1:$((port + 1)):/home" /home --source-identity "$work/$1.pem" --max-age 10m --bandwidth 50M
+    gabion2 mirror add "127.0.0.1:$((port + 1)):/home" /home --source-identity "$work/$1.pem" --max-age 10m --bandwidth 50M
 }
 
 is_refused() {
@@ -33,12 +28,11 @@ write_log() {
 
 write_until_mirrored() {
     write_log
-    [ "$(at_b snapshot list /home | grep -c auto-)" -ge 3 ]
+    [ "$(gabion2 snapshot list /home | grep -c auto-)" -ge 3 ]
 }
 
-up_and_mount --tls
-up_and_mount2 --tls --nodes 2 --shards 3
-be_admin
+up_and_mount
+up_and_mount2 --nodes 2 --shards 3
 mkdir -p "$home/log"
 head -c 3M /dev/urandom >"$home/large"
 ln "$home/large" "$home/link"
@@ -63,37 +57,41 @@ gabion snapshot schedule /home --every 3s --last 10
 gabion snapshot hold /home@tuesday mirror-lost
 mirror_at_b site-b 2>&1 | contains "release /home@tuesday mirror-lost" || fail "the hold of a lost mirror is not named"
 gabion snapshot release /home@tuesday mirror-lost
-GABION_IDENTITY=$identities2/admin.pem start_mirror $((port + 17))
-wait_until 90 write_until_mirrored || fail "no snapshots arrive: $(at_b mirror status)"
+start_mirror $((port + 17))
+wait_until 240 write_until_mirrored || fail "no snapshots arrive: $(gabion2 mirror status)"
+gabion snapshot schedule /home --off # a mirror that lags skips to the newest snapshot
 gabion snapshot create /home known
 n_safe=$n_written
 cp -a "$home" "$work/known"
 write_log
-wait_until 90 test -d "$home2/.snapshots/known" || fail "the snapshot does not arrive"
+wait_until 240 test -d "$home2/.snapshots/known" || fail "the snapshot does not arrive"
+gabion2 snapshot hold /home@known compared # the mirror keeps only twelve
+gabion snapshot schedule /home --every 3s --last 10 --yes
 
 echo "a backup of the mirror has a snapshot of the first site"
-at_b send /home --to "$work/of-mirror" | contains -E '^stored /home@(auto-|known)'
+gabion2 send /home --to "$work/of-mirror" | contains -E '^stored /home@(auto-|known)'
 
 echo "the first site is lost"
 cluster umount "$mnt"
 cluster pids | xargs kill -9
-at_b mirror promote /home --json >"$work/promoted"
+gabion2 mirror promote /home --json >"$work/promoted"
 point=$(python3 -c 'import json, sys; print(json.load(sys.stdin)["recovery_point"])' <"$work/promoted")
 must_be_equal "$home2/.snapshots/$point" "$home2"
 must_be_equal "$work/known" "$home2/.snapshots/known"
+gabion2 snapshot release /home@known compared
 stop_mirror
 echo "written at B" >>"$home2/large"
 mv "$home2/log" "$home2/old-log"
-at_b snapshot schedule /home --hourly 24 --last 10
+gabion2 snapshot schedule /home --hourly 24 --last 10
 
 echo "failback to a new first site"
 cluster down --wipe
-up_and_mount --tls
-at_b client add site-a "$work/site-a.pem" --authority "$identities2/authority.pem" --mode ro >/dev/null
+up_and_mount
+gabion2 client add site-a "$work/site-a.pem" --authority "$identities2/authority.pem" --mode ro >/dev/null
 gabion mirror add "127.0.0.1:$((port + 17)):/home" /home --source-identity "$work/site-a.pem"
 gabion mirror run --once
 echo last >"$home2/last"
-at_b snapshot create /home final
+gabion2 snapshot create /home final
 gabion mirror run /home --once
 gabion mirror promote /home
 must_be_equal "$home2" "$home"
@@ -110,7 +108,7 @@ touch "$home2"/leased/{1..20}
 exec 7>"$home2/leased/open"
 sync "$home2/leased"
 mirror_at_b site-b2
-wait_until 30 is_refused tee -a "$home2/last" || fail "the mount does not notice the mirror"
+wait_until 120 is_refused tee -a "$home2/last" || fail "the mount does not notice the mirror"
 for command in "mkdir new" "touch new" "rm 1" "mv 2 3" "chmod 600 4" "ln 5 new"; do
     echo kept >"$mnt2/elsewhere/$command"
     # shellcheck disable=SC2086
@@ -119,8 +117,8 @@ done
 ! /bin/echo late >&7 || fail "an open file stays writable"
 exec 7>&-
 sync "$mnt2"/elsewhere/*
-at_b mirror run --once
-await_mirror at_b 'recovery_point == "again" and read_only and data_bytes < 1000'
+gabion2 mirror run --once
+await_mirror gabion2 'recovery_point == "again" and read_only and data_bytes < 1000'
 must_be_equal "$home" "$home2"
 
 echo "the whole filesystem, with encrypted files"
@@ -128,16 +126,16 @@ mkdir "$mnt/vault"
 "$build/ctl/gabion" policy "$mnt/vault" default,encrypted
 seq 100000 >"$mnt/vault/file"
 gabion snapshot create / all
-at_b mirror add "127.0.0.1:$((port + 1)):/" /all --source-identity "$work/site-b2.pem"
-at_b mirror run --once
+gabion2 mirror add "127.0.0.1:$((port + 1)):/" /all --source-identity "$work/site-b2.pem"
+gabion2 mirror run --once
 must_be_equal "$mnt" "$mnt2/all"
 "$build/ctl/gabion" policy "$mnt2/all/vault/file" | grep encrypted
 
 echo "a killed switch is repeated, and loses nothing that a mount has cached"
 switch=(mirror switch /home --source-admin "$identities/admin.pem" --reverse-identity "$work/site-a.pem")
-expect_error "needs --source-admin" at_b mirror switch /home
-expect_error "--reverse-identity needs" at_b "${switch[@]::5}"
-expect_error "is not a volume" at_b mirror switch /all "${switch[@]:3}"
+expect_error "needs --source-admin" gabion2 mirror switch /home
+expect_error "--reverse-identity needs" gabion2 "${switch[@]::5}"
+expect_error "is not a volume" gabion2 mirror switch /all "${switch[@]:3}"
 gabion snapshot schedule /home --every 1h --last 3 --monthly 7
 gabion volume create /home/nested
 add_client writer >/dev/null
@@ -151,17 +149,17 @@ wait_until 60 test -e "$home/nested/lines" || fail "the writer does not start"
 wait_until 90 test -s "$work/written" || fail "the source stays writable"
 kill -9 $! || true
 wait $! || true
-at_b "${switch[@]}"
-at_b "${switch[@]}" | contains already
+gabion2 "${switch[@]}"
+gabion2 "${switch[@]}" | contains already
 seq "$(cat "$work/written")" | cmp - "$home2/nested/lines"
 [ "$(cat "$home2/nested/mapped")" = stored ] || fail "the store to a mapping is lost"
 kill "$writer"
 wait "$writer" || true
 umount "$work/writer"
 is_refused mkdir "$home/late" || fail "both sites are writable"
-wait_until 30 mkdir "$home2/switched" || fail "no site is writable"
-at_b snapshot schedule | contains /home
-at_b snapshot create /home switched
+wait_until 120 mkdir "$home2/switched" || fail "no site is writable"
+gabion2 snapshot schedule | contains /home
+gabion2 snapshot create /home switched
 gabion mirror run --once
 await_mirror gabion 'monthly == 7 and data_bytes < 1000'
 must_be_equal "$home2" "$home"

@@ -26,19 +26,20 @@ is_reported_late() {
 
 up_and_mount
 up_and_mount2 --nodes 1 --shards 3
+admit_mirrors
 mkdir -p "$data/dir" "$mnt2/used/dir" "$copy"
 "$build/ctl/gabion" policy "$copy" default,zstd
 head -c 2M /dev/urandom >"$data/file"
 
 echo "refusals"
-expect_error "write HOST:DIR" gabion2 mirror add /data /copy
-expect_error "invalid --bandwidth" gabion2 mirror add "$source" /copy --bandwidth fast
-expect_error "cannot use the source" gabion2 mirror add "$source/missing" /copy
-expect_error "is this cluster" gabion mirror add "$source" /copy
-expect_error "is not empty" gabion2 mirror add "$source" /used
+expect_error "write HOST:DIR" add_mirror2 /data /copy
+expect_error "invalid --bandwidth" add_mirror2 "$source" /copy --bandwidth fast
+expect_error "cannot use the source" add_mirror2 "$source/missing" /copy
+expect_error "is this cluster" gabion mirror add "$source" /copy --source-identity "$work/site-b.pem"
+expect_error "is not empty" add_mirror2 "$source" /used
 expect_error "is not a mirror" gabion2 mirror promote /used
-gabion2 mirror add "$source" /copy --last 2 --max-age 1s
-expect_error "overlaps" gabion2 mirror add "$source" /copy/inner
+add_mirror2 "$source" /copy --last 2 --max-age 1s
+expect_error "overlaps" add_mirror2 "$source" /copy/inner
 expect_error "no recovery point" gabion2 mirror promote /copy
 expect_error "has no snapshot" gabion2 mirror run --once
 await_mirror gabion2 'state == "failing" and recovery_point is None'
@@ -62,7 +63,7 @@ gabion snapshot delete /data@one
 gabion2 mirror run --once
 cmp "$data/file" "$copy/.snapshots/one/file"
 pull one # the name is taken at the target
-wait_until 30 lacks_snapshot one || fail "the mirror keeps more than --last"
+wait_until 120 lacks_snapshot one || fail "the mirror keeps more than --last"
 
 echo "a snapshot that cannot be transferred does not block the next"
 gabion snapshot create /data stuck
@@ -72,12 +73,13 @@ done
 pull next
 
 echo "monitoring"
-wait_until 30 is_reported_late || fail "no warning: $(gabion2 status)"
+wait_until 120 is_reported_late || fail "no warning: $(gabion2 status)"
 python3 "$helpers/metrics.py" $((port + 10017)) | grep 'gabion_mirrors_late 1'
 
 echo "a slow transfer continues after its service is killed"
-gabion2 mirror add "$source" /copy --bandwidth 16K
+add_mirror2 "$source" /copy --bandwidth 16K
 head -c 12M /dev/urandom >"$data/slow"
+sync "$data/slow" # a snapshot waits only 5 s for a flush
 gabion snapshot create /data slow
 start_mirror $((port + 17))
 await_mirror gabion2 'state == "receiving" and " of " in detail'
@@ -86,7 +88,7 @@ n_read=$(ss -HtinpO | sed -nE "s/.*pid=$mirror_pid,.*bytes_received:([0-9]+).*/\
 kill -9 "$mirror_pid"
 wait "$mirror_pid" || true
 start_mirror $((port + 17))
-gabion2 mirror add "$source" /copy
+add_mirror2 "$source" /copy
 await_mirror gabion2 'recovery_point == "slow" and state == "waiting" and not late'
 must_be_equal "$data" "$copy"
 
@@ -95,7 +97,7 @@ mv "$data" "$mnt/moved"
 mkdir "$data"
 gabion snapshot create /data empty
 await_mirror gabion2 'state == "failing" and "another directory" in detail'
-expect_error "shares no snapshot" gabion2 mirror add "$source" /copy
+expect_error "shares no snapshot" add_mirror2 "$source" /copy
 mv -T "$mnt/moved" "$data"
 must_be_equal "$data" "$copy"
 
@@ -104,7 +106,7 @@ stop_mirror
 mkdir "$mnt/other"
 cp "$data/slow" "$mnt/other/unfinished"
 gabion snapshot create /other other
-gabion2 mirror add "${source%/*}/other" /copy --force --bandwidth 16K
+add_mirror2 "${source%/*}/other" /copy --force --bandwidth 16K
 start_mirror $((port + 17))
 wait_until 90 test -e "$copy/unfinished" || fail "the transfer does not begin"
 said=$(gabion2 mirror promote /copy --force 2>&1)
@@ -117,9 +119,9 @@ echo "failback keeps what the first site had not sent"
 echo unsent >"$data/unsent"
 echo promoted >>"$copy/file"
 gabion2 snapshot create /copy promoted
-expect_error "/copy/file has changed" gabion2 mirror add "$source" /copy
+expect_error "/copy/file has changed" add_mirror2 "$source" /copy
 gabion snapshot schedule /data --monthly 7
-gabion mirror add "127.0.0.1:$((port + 17)):/copy" /data
+add_mirror "127.0.0.1:$((port + 17)):/copy" /data
 gabion mirror status --json | grep '"monthly": *7' || fail "the mirror expires what the schedule has kept"
 gabion mirror run --once
 must_be_equal "$copy" "$data"

@@ -4,6 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 2
+mounts_need dir_placement=spread
 PATH=$build/storaged:$PATH # for what gabion hands over to it
 
 # Write a file, and note its inode number and the number of the session.

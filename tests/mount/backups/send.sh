@@ -33,10 +33,11 @@ must_be_below() {
     [ "$(stat -c %s "$work/$1")" -lt "$2" ] || fail "the stream $1 has $(stat -c %s "$work/$1") bytes"
 }
 
-(umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
 echo "the key of the sample, which is no secret" >"$work/key"
-up_and_mount --set-node "keys=$work/data.key"
-up_and_mount2 --nodes 1 --shards 3
+up_and_mount
+cluster2 init --nodes 1 --shards 3
+drop_keys "$work/cluster2"
+up_and_mount2
 
 echo "streams of format 1 stay readable"
 mkdir -p "$data"/{a/b,gone}
@@ -75,6 +76,7 @@ for i in range(70): os.setxattr("epoch", f"user.{i}", bytes(65536))
 os.setxattr("epoch", "security.capability", bytes.fromhex("0000000200200000") + bytes(12))
 for i in range(200): open(f"b/{i}", "w").write("x" * i * 200)' "$data"
 setfacl -d -m u:78:rwx "$mnt2"
+sync "$data" # a snapshot waits only 5 s for a flush
 save /data one
 head -c 9M "$work/one" | must_refuse "is truncated"
 token=$(gabion2 receive /copy --token)
@@ -176,7 +178,7 @@ echo "$marker" >"$data/vault/small"
 save /data five --since four --key-file "$work/key"
 expect_error "has encrypted files" gabion send /data@five --since four
 must_refuse "give its key" <"$work/five"
-expect_error "the key is wrong" gabion2 receive /copy --key-file "$work/data.key" <"$work/five"
+expect_error "the key is wrong" gabion2 receive /copy --key-file "$identities/data.key" <"$work/five"
 expect_error "only with --plaintext" gabion2 receive /copy --key-file "$work/key" <"$work/five"
 receive five --key-file "$work/key" --plaintext
 gabion send /data/vault@five --plaintext | gabion receive /new/vault >/dev/null

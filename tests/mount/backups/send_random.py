@@ -14,6 +14,7 @@ BUILD, SEED, ROUNDS, SOURCE_MOUNT, SOURCE_CLUSTER, COPY_MOUNT, COPY_CLUSTER = sy
 GABION = f"{BUILD}/ctl/gabion"
 DEV_CLUSTER = [f"{os.path.dirname(__file__)}/../../../scripts/dev-cluster",
                "--build", BUILD, "--dir"]
+RECEIVE = [GABION, "receive", "--identity", f"{COPY_CLUSTER}/identities/admin.pem"]
 SOURCE, COPY = f"{SOURCE_MOUNT}/tree", f"{COPY_MOUNT}/copy"
 FAULTS = ["receiver", "sender", "receiver", SOURCE_CLUSTER, "receiver", COPY_CLUSTER, "sender", ""]
 
@@ -39,7 +40,7 @@ def transfer(arguments, fault):
     if fault != "receiver":
         watched[COPY] = os.lstat(COPY).st_ctime_ns
     sender = subprocess.Popen([GABION, "send", *arguments], stdout=subprocess.PIPE)
-    receiver = subprocess.Popen([GABION, "receive", COPY], stdin=sender.stdout, text=True,
+    receiver = subprocess.Popen([*RECEIVE, COPY], stdin=sender.stdout, text=True,
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     sender.stdout.close()
     try:
@@ -62,10 +63,10 @@ def transfer(arguments, fault):
 
 def abort_at_the_end(arguments):
     stream = subprocess.check_output([GABION, "send", *arguments], timeout=300)
-    said = subprocess.run([GABION, "receive", COPY], input=stream[:-1], capture_output=True,
+    said = subprocess.run([*RECEIVE, COPY], input=stream[:-1], capture_output=True,
                           timeout=300).stderr
     assert b"is truncated" in said, said
-    output(GABION, "receive", COPY, "--abort")
+    output(*RECEIVE, COPY, "--abort")
 
 
 def add_large_file():
@@ -102,7 +103,7 @@ def main():
         print(name, os.path.basename(fault), said, flush=True)
         assert fault or "received" in said
         if rng.random() < 0.5:
-            arguments += ["--resume", output(GABION, "receive", COPY, "--token")]
+            arguments += ["--resume", output(*RECEIVE, COPY, "--token")]
         said = transfer(arguments, "")
         assert "received" in said or "already has the snapshot" in said, said
         check(name)

@@ -5,6 +5,7 @@
 # shellcheck source=tests/mount/second_cluster.sh
 . "$helpers/second_cluster.sh"
 short_form_cluster 3 3
+mounts_need dir_placement=spread
 
 up_and_mount
 up_and_mount2 --nodes 3 --shards 2

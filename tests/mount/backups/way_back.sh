@@ -6,16 +6,11 @@
 # shellcheck source=tests/mount/second_cluster.sh
 . "$helpers/second_cluster.sh"
 N_NODES=1 N_SHARDS=2
-identities2=$work/cluster2/identities
 home=$mnt/home
-
-at_b() {
-    gabion2 "$@" --identity "$identities2/admin.pem"
-}
 
 # add_at_b CLIENT [OPTION...]
 add_at_b() {
-    at_b client add "$1" "$work/b-$1.pem" --authority "$identities2/authority.pem" "${@:2}" >/dev/null
+    gabion2 client add "$1" "$work/b-$1.pem" --authority "$identities2/authority.pem" "${@:2}" >/dev/null
 }
 
 # must_have_said TEXT...
@@ -60,9 +55,8 @@ must_replace() {
     exec 5<&-
 }
 
-up_and_mount --tls
-up_and_mount2 --tls --nodes 1 --shards 2
-be_admin
+up_and_mount
+up_and_mount2 --nodes 1 --shards 2
 mkdir -p "$home"/{db,deep/plain}
 echo old | tee "$home/db/table" >"$home/file"
 
@@ -73,18 +67,18 @@ must_be_stale 5
 must_fail "Stale file handle" cat /dev/fd/5/table
 gabion snapshot create /home one
 gabion send /home@one >"$work/one"
-at_b receive /copy <"$work/one"
+gabion2 receive /copy <"$work/one"
 exec 5<"$mnt2/copy/db"
 python3 -c 'import os; assert os.listdir(5) == ["table"]'
-at_b snapshot delete /copy@one
-at_b receive /copy --force <"$work/one"
+gabion2 snapshot delete /copy@one
+gabion2 receive /copy --force <"$work/one"
 must_be_stale 5
 exec 5<&-
 env -C "$home/deep/plain" sh -c 'rmdir ../plain && ls' || fail "a mount's own rmdir gives an error"
 
 echo "nor does it look partly empty meanwhile"
-at_b snapshot delete /copy@one
-must_replace "$mnt2/copy/deep/plain" at_b receive /copy --force <"$work/one"
+gabion2 snapshot delete /copy@one
+must_replace "$mnt2/copy/deep/plain" gabion2 receive /copy --force <"$work/one"
 mkdir -p "$mnt/swapped/db"
 gabion snapshot create /swapped before
 mv "$mnt"/swapped/{db,aside}
@@ -99,15 +93,16 @@ loads+=($!)
 wait_until 90 grep -qs Continue "$work/asked" || fail "the conversion does not begin"
 gabion send /home --to "$work/backup"
 mkdir "$mnt2"/{restored,home}
-at_b receive /restored --from "$work/backup" 2>"$work/said" || fail "$(cat "$work/said")"
+gabion2 receive /restored --from "$work/backup" 2>"$work/said" || fail "$(cat "$work/said")"
 must_have_said "has replaced the empty directory /restored"
 must_be_equal "$home" "$mnt2/restored"
-at_b volume list >"$work/said"
+gabion2 volume list >"$work/said"
 must_have_said /copy /restored
 echo no >&6
 
 echo "a receiver notices a change that it covers with its own"
 head -c 5M /dev/urandom >"$home/large"
+sync "$home/large" # a snapshot waits only 5 s for a flush
 gabion snapshot create /home two
 gabion send /home@two --since one >"$work/two"
 # interfere N COMMAND...: print the stream but for N bytes, and change the file before it is complete
@@ -118,21 +113,21 @@ interfere() {
     sync "$mnt2/copy/large"
     tail -c +$((4 * 1024 * 1024 + 1)) "$work/two" | head -c "-$1"
 }
-interfere 0 truncate -s 6M | must_fail "changed /copy/large during" at_b receive /copy
-at_b receive /copy --abort 2>&1 | contains "is kept as" || fail "an abort drops a write"
-interfere 0 setfattr -n user.mine | must_fail "changed /copy/large during" at_b receive /copy
-at_b receive /copy --abort 2>&1 | contains "is kept as" || fail "an abort drops an xattr"
-interfere 1 truncate -s 6M | must_fail "is truncated" at_b receive /copy
-must_fail "/copy/large has changed since" at_b receive /copy <"$work/two"
-at_b receive /copy --abort
-interfere 1 setfattr -n user.mine | must_fail "is truncated" at_b receive /copy
-must_fail "/copy/large has changed since" at_b receive /copy <"$work/two"
+interfere 0 truncate -s 6M | must_fail "changed /copy/large during" gabion2 receive /copy
+gabion2 receive /copy --abort 2>&1 | contains "is kept as" || fail "an abort drops a write"
+interfere 0 setfattr -n user.mine | must_fail "changed /copy/large during" gabion2 receive /copy
+gabion2 receive /copy --abort 2>&1 | contains "is kept as" || fail "an abort drops an xattr"
+interfere 1 truncate -s 6M | must_fail "is truncated" gabion2 receive /copy
+must_fail "/copy/large has changed since" gabion2 receive /copy <"$work/two"
+gabion2 receive /copy --abort
+interfere 1 setfattr -n user.mine | must_fail "is truncated" gabion2 receive /copy
+must_fail "/copy/large has changed since" gabion2 receive /copy <"$work/two"
 chmod 600 "$mnt2/copy/file" # which the receiver sets back
-must_replace "$mnt2/copy/added/inner" at_b receive /copy --force <"$work/two"
+must_replace "$mnt2/copy/added/inner" gabion2 receive /copy --force <"$work/two"
 must_be_equal "$home" "$mnt2/copy"
 
 echo "a new mirror keeps the rules of its directory, and as many snapshots as its source"
-at_b quota set /home --files 777 &
+gabion2 quota set /home --files 777 &
 quotas=("$!")
 gabion quota set --user 54321 --bytes 1G &
 quotas+=("$!")
@@ -148,22 +143,22 @@ mkdir "$home/deep/packed"
 gabion snapshot schedule /home --monthly 12 --lock 1d
 gabion snapshot schedule /home/db --weekly 5
 gabion snapshot create /home three
-at_b mirror add "127.0.0.1:$((port + 1)):/home" /home --source-identity "$work/site-b.pem"
-at_b mirror run --once
-await_mirror at_b 'read_only and monthly == 12'
+gabion2 mirror add "127.0.0.1:$((port + 1)):/home" /home --source-identity "$work/site-b.pem"
+gabion2 mirror run --once
+await_mirror gabion2 'read_only and monthly == 12'
 
 echo "the check names all that differs"
 add_at_b wider --squash all
 add_at_b outside
 add_at_b gone
-! at_b mirror check >"$work/said" || fail "the check passes with other access"
+! gabion2 mirror check >"$work/said" || fail "the check passes with other access"
 must_have_said "wider can use all of /" "wider may write" "wider has --squash all" \
     "outside can use /" "has been removed at the source" "/home has --monthly 12 --lock 1d" \
     "/home/db has --weekly 5" "user 54321 has" "--files 777 only at this site" \
     "above /home has --keep 2h" "storage policy: /home/deep/packed"
 
 echo "a switch passes the schedules on, and names the rest"
-at_b mirror switch /home --source-admin "$identities/admin.pem" --reverse-identity "$work/site-a.pem" 2>"$work/said"
+gabion2 mirror switch /home --source-admin "$identities/admin.pem" --reverse-identity "$work/site-a.pem" 2>"$work/said"
 must_have_said "user 54321 has" "wider may write" "stored backups only at the source"
-at_b snapshot schedule >"$work/said"
+gabion2 snapshot schedule >"$work/said"
 must_have_said "--monthly 12 --lock 1d" "/home/db --weekly 5"

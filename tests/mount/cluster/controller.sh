@@ -12,6 +12,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 7 2
+mounts_need dir_placement=spread
 rounds=${2:-$(sized 2 50)}
 files=${3:-$(sized 15 250)}
 changes=(drain wipe add gap weight undrain dead)
@@ -136,7 +137,7 @@ check_inventory() {
     tail -1 "$work/inventory"
 }
 
-MOUNT_OPTIONS=timeout=60s up_and_mount --nodes 7 --set orphan_after=5
+up_and_mount --nodes 7 --set orphan_after=5
 mkdir "$mnt/old"
 # shellcheck disable=SC2046
 python3 "$helpers/content.py" write "$mnt/old" $(seq 1000001 $((1000000 + files)))

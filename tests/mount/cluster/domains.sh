@@ -24,10 +24,15 @@ wait_status() {
     wait_until 120 status_is "$2" || fail "$1: $(gabion status)"
 }
 
+# set_host ID HOST
+set_host() {
+    sed -i "s/^address = .*:$((port + $1))\$/address = 127.0.0.$2:$((port + $1))/" "$conf"
+}
+
 # move_node ID HOST
 move_node() {
     cluster stop "$1"
-    sed -i "s/^address = .*:$((port + $1))\$/address = 127.0.0.$2:$((port + $1))/" "$conf"
+    set_host "$@"
     cluster start "$1"
     wait_status "node $1 has not moved" "s['healthy'] and s['nodes'][$1 - 1]['address'].startswith('127.0.0.$2:')"
 }
@@ -47,13 +52,10 @@ survives_without() {
     wait_healthy "with the nodes $* back"
 }
 
-mkdir "$work/cluster" "$work/files"
-printf '[cluster]\nid = 0123456789abcdef\nshards = %d\n' "$(sized 2 4)" >"$conf"
+mkdir "$work/files"
+cluster init --shards "$(sized 2 4)" --set-node metrics=no
 for id in $(node_ids); do
-    printf '[node %d]\naddress = 127.0.0.%d:%d\n' "$id" $(((id + 2) / 3)) $((port + id)) >>"$conf"
-    mkdir -p "$work/cluster/node$id/data"
-    printf '[node]\nid = %d\ndata = %s\ncluster = %s\nidentity = none\nmetrics = no\n' \
-        "$id" "$work/cluster/node$id/data" "$conf" >"$work/cluster/node$id/storaged.conf"
+    set_host "$id" $(((id + 2) / 3))
 done
 up_and_mount
 

@@ -25,7 +25,7 @@ check_unused() {
     ! has_had_express || fail "$1 has express connections switched off in vain"
 }
 
-start_cluster --nodes 1 --shards 1 --tls
+start_cluster --nodes 1 --shards 1
 cluster stop 1 >/dev/null
 echo "express = no" >>"$work/cluster/node1/storaged.conf"
 cluster start 1 >/dev/null

@@ -47,11 +47,15 @@ echo 'hosts: files' >"$work/nsswitch.conf"
 mount_without_names=(unshare --mount sh -c 'mount --bind "$0/no_names" /etc/hosts &&
     mount --bind "$0/nsswitch.conf" /etc/nsswitch.conf && exec "$@"' "$work"
     "$build/fusefs/gabion-fusefs" 10.77.0.1:/ "$mnt" -o "identity=$work/etc1/admin.pem,timeout=1s")
-! inside 2 "${mount_without_names[@]}" 2>"$work/said" || fail "a mount without the names of the nodes"
-grep -q "^gabion-fusefs: .*host[12]:7700.*cannot be resolved" "$work/said" || fail "wrong cause: $(cat "$work/said")"
+# On a busy machine, the timeout can end before the mount has the map.
+names_the_cause() {
+    ! inside 2 "${mount_without_names[@]}" 2>"$work/said" || fail "a mount without the names of the nodes"
+    grep -q "^gabion-fusefs: .*host[12]:7700.*cannot be resolved" "$work/said"
+}
+wait_until 120 names_the_cause || fail "wrong cause: $(cat "$work/said")"
 nsenter --net="$(network_of 2)" "${mount_without_names[@]}" -f -o hard 2>"$work/said" &
 loads=($!)
-wait_until 30 grep -q "retrying.*host[12]:7700.*cannot be resolved" "$work/said" || fail "a hard mount gives no reason"
+wait_until 120 grep -q "retrying.*host[12]:7700.*cannot be resolved" "$work/said" || fail "a hard mount gives no reason"
 kill "${loads[0]}"
 
 # start_plain HOST-NAME: node 2 alone, without an identity

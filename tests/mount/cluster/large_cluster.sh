@@ -2,7 +2,7 @@
 # A large cluster forms, takes a tree, loses two nodes, heals, and restarts after all nodes are killed.
 # Its idle nodes then keep only a few connections, and open others again. Prints when each phase ends.
 #
-#   large_cluster.sh BUILD-FOLDER [NODES [--tls]]    default: 100
+#   large_cluster.sh BUILD-FOLDER [NODES]    default: 100
 #
 # Only scripts/soak runs this: it needs the whole machine.
 
@@ -29,8 +29,7 @@ has_few_sockets() {
     [ "$(sockets_per_node)" -le $SOCKETS_MAX ]
 }
 
-[ "${3:-}" != --tls ] || be_admin
-start_cluster --nodes "$N_NODES" --shards 4 "${@:3}"
+start_cluster --nodes "$N_NODES" --shards 4
 wait_healthy "at the start"
 echo "$SECONDS s: $N_NODES nodes have formed"
 

@@ -7,11 +7,10 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=3 N_SHARDS=4
+mounts_need dir_placement=spread
 PATH=$build/storaged:$PATH # for what gabion hands over to it
-MOUNT_OPTIONS=timeout=120s,legacy_inode_numbers
+MOUNT_OPTIONS=legacy_inode_numbers
 other=$work/other
-keys=$work/data.key
-(umask 077 && echo "1 $(openssl rand -hex 32)" >"$keys")
 
 rows() {
     python3 "$helpers/inventory.py" count "$work/cluster" "$1"
@@ -46,7 +45,7 @@ expect_kept() {
     [ "$(fingerprint "$mnt/kept")" = "$kept" ] || fail "$1: the files have changed"
 }
 
-up_and_mount --set rewrite_after=1s --set-node "keys=$keys"
+up_and_mount --set rewrite_after=1s
 wait_healthy "at the start"
 mkdir "$mnt/kept"
 fill "$mnt/kept/plain" default

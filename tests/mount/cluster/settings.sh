@@ -57,8 +57,7 @@ answer() {
     script -qec "$build/ctl/gabion ${*:2} --cluster 127.0.0.1:$((port + 1))" /dev/null <<<"$1" >"$work/said"
 }
 
-up_and_mount --tls --set rewrite_after=1s
-be_admin
+up_and_mount --set rewrite_after=1s
 mkdir "$mnt/early"
 "$build/ctl/gabion" policy "$mnt/early" default,zstd || fail "a new cluster refuses compression"
 gabion config set dead_after never >/dev/null
@@ -110,6 +109,12 @@ must_log "orphan_after = 2h in cluster.conf has no effect"
 gabion config set orphan_after 2h >/dev/null
 wait_until 60 has_no_warning || fail "the warning stays: $(gabion status)"
 
+echo "maintenance of a host"
+expect_error "no node" gabion node maintenance elsewhere
+[ "$(gabion node maintenance 127.0.0.1 --json | json 'o["nodes"]')" = "[1, 2, 3, 4, 5]" ] ||
+    fail "a host does not stand for its nodes"
+gabion node maintenance 1 2 3 5 --cancel >/dev/null
+
 echo "on a node, gabion needs no options"
 mkdir "$work/etc"
 cp "$work/cluster/cluster.conf" "$identities/node-2.pem" "$work/etc"
@@ -117,19 +122,15 @@ cp "$work/cluster/cluster.conf" "$identities/node-2.pem" "$work/etc"
     fail "the node's files are not used"
 
 echo "a node in maintenance is declared dead only after the time limit"
-expect_error "no node" gabion node maintenance elsewhere
-[ "$(gabion node maintenance 127.0.0.1 --json | json 'o["nodes"]')" = "[1, 2, 3, 4, 5]" ] ||
-    fail "a host does not stand for its nodes"
-gabion node maintenance 1 2 3 5 --cancel >/dev/null
 cluster kill 4
 cluster kill 5
 wait_until 120 is_state 5 dead || fail "node 5 is not declared dead: $(gabion status)"
 is_state 4 maintenance || fail "node 4 is $(node_state 4)"
-gabion status >"$work/status" || true
-if ! grep -q "1 node down for maintenance" "$work/status" ||
-    ! grep -q "^maintenance: node 4 for another" "$work/status"; then
-    fail "status does not show the maintenance: $(cat "$work/status")"
-fi
+shows_maintenance() {
+    gabion status >"$work/status" || true
+    grep -q "1 node down for maintenance" "$work/status" && grep -q "^maintenance: node 4 for another" "$work/status"
+}
+wait_until 120 shows_maintenance || fail "status does not show the maintenance: $(cat "$work/status")"
 expect_error "already declared dead" gabion node maintenance 5
 gabion node maintenance 4 --for 1s >/dev/null
 wait_until 120 is_state 4 dead || fail "the maintenance does not end: $(gabion status)"

@@ -6,8 +6,8 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=3 N_SHARDS=2
+mounts_need dir_placement=spread
 PATH=$build/storaged:$PATH # for what gabion hands over to it
-MOUNT_OPTIONS=timeout=120s
 other=$work/other
 
 # slots_per_shard: the numbers of slots, by shard
@@ -29,7 +29,7 @@ restore() {
 }
 
 up_and_mount
-cluster mount "$other" "$MOUNT_OPTIONS" >/dev/null
+cluster mount "$other" >/dev/null
 mkdir -p "$mnt"/kept/{1..8}
 for dir in "$mnt"/kept/*; do
     head -c 3000 /dev/urandom >"$dir/small"

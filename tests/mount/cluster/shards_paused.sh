@@ -5,7 +5,8 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=1 N_SHARDS=2
-MOUNT_OPTIONS=timeout=120s,writeback_time=60s,legacy_inode_numbers
+mounts_need dir_placement=spread
+MOUNT_OPTIONS=writeback_time=60s,syncfs=no,legacy_inode_numbers
 
 up_and_mount
 for i in {1..20}; do

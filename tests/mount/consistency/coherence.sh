@@ -34,7 +34,7 @@ done
 # 0.1 has neither of the options that the others need to match it or to spread directories.
 do_mount() {
     if [ -z "${EARLIER_MOUNTS:-}" ]; then
-        cluster mount "$work/mnt$1" "$options" >/dev/null
+        cluster mount "$work/mnt$1" "dir_placement=spread${options:+,$options}" >/dev/null
     elif [ "${releases[$1]:-}" != 0.1 ]; then
         with "${builds[$1]:-$build}" mount "$work/mnt$1" "dir_placement=spread,legacy_inode_numbers${options:+,$options}"
     else
@@ -84,7 +84,7 @@ kill_leader() {
 }
 
 kill_mount() {
-    kill -9 "$(pid_of "$1")"
+    crash_machine "$work/mnt$1"
     hear lost "$1"
     fusermount3 -uz "$work/mnt$1"
     cluster umount "$work/mnt$1" 2>/dev/null || true

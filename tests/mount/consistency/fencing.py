@@ -116,12 +116,20 @@ def expired(here, there, pid):
     assert content(f"{here}/unchanged") == content(f"{there}/unchanged"), "stale pages"
 
 
+def patiently(call, *arguments):
+    while True:
+        try:
+            return call(*arguments)
+        except TimeoutError:
+            pass
+
+
 def timeout(here, there, *pids):
     """A commit times out while all nodes are paused, and is completed afterwards."""
-    fd = os.open(f"{here}/timeout", os.O_RDWR | os.O_CREAT)
-    os.write(fd, b"old old")
-    os.fsync(fd)
-    os.pwrite(fd, b"new", 0)
+    fd = patiently(os.open, f"{here}/timeout", os.O_RDWR | os.O_CREAT)
+    patiently(os.pwrite, fd, b"old old", 0)
+    patiently(os.fsync, fd)
+    patiently(os.pwrite, fd, b"new", 0)
     pause(pids)
     try:
         os.pwrite(fd, b"new", 4)
@@ -131,15 +139,10 @@ def timeout(here, there, *pids):
         pass
     finally:
         send(signal.SIGCONT, pids)
-    while True:
-        try:
-            os.fsync(fd)
-            break
-        except TimeoutError:
-            pass
+    patiently(os.fsync, fd)
     assert content(f"{there}/timeout") == b"new new"
 
 
 if __name__ == "__main__":
-    signal.alarm(150)
+    signal.alarm(300)
     {"expired": expired, "timeout": timeout}[sys.argv[1]](*sys.argv[2:])

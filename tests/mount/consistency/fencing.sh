@@ -12,7 +12,7 @@ cluster mount "$other" "${MOUNT_OPTIONS:-}" >/dev/null
 python3 "$here/fencing.py" expired "$mnt" "$other" "$(cat "$work"/cluster/mounts/*mnt)"
 
 cluster umount "$other"
-cluster mount "$other" timeout=3 >/dev/null
+mount_impatient "$other" timeout=3
 mapfile -t nodes < <(cat "$work"/cluster/node*/pid)
 python3 "$here/fencing.py" timeout "$other" "$mnt" "${nodes[@]}"
 check_metadata

@@ -7,6 +7,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 4
+mounts_need dir_placement=spread
 ops=${OPS:-$(sized 400 1500)}
 rounds=${ROUNDS:-$(sized 1 5)}
 
@@ -51,7 +52,7 @@ for round in $(seq "$rounds"); do
     wait_until 60 test -e "$work/mnt1/left$round/20" || fail "round $round: nothing gets done"
     sync "$work/mnt1/left$round/20"
     pause "$(sized 500 3000)"
-    kill -9 "$(cat "$work"/cluster/mounts/*mnt1*)"
+    crash_machine "$work/mnt1"
     wait $load || true # its calls fail with ENOTCONN
     fusermount3 -u "$work/mnt1"
     cluster umount "$work/mnt1" 2>/dev/null || true

@@ -97,7 +97,7 @@ let_go() {
 echo "a mount dies"
 hold "$mnt"
 ! flock -n "$other/file" true || fail "two have the lock"
-kill -9 "$(cat "$work"/cluster/mounts/*mnt)"
+crash_machine "$mnt"
 wait_until 60 flock -n "$other/file" true || fail "a dead mount keeps its locks"
 ! let_go || fail "a dead mount was written to"
 fusermount3 -u "$mnt"
@@ -106,7 +106,7 @@ cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
 
 echo "a mount dies, and the next one takes its place"
 hold "$mnt"
-kill -9 "$(cat "$work"/cluster/mounts/*mnt)"
+crash_machine "$mnt"
 cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null 2>&1
 flock -n "$mnt/file" true || fail "a dead mount's lock is in the way of the next"
 ! let_go || fail "a dead mount was written to"

@@ -5,8 +5,9 @@
 #   [GABION_TEST_LONG=1] plain_io.sh BUILD-FOLDER [ROUNDS]
 #
 # The packet filter needs a network of its own.
-[ -n "${HAS_OWN_NETWORK:-}" ] || HAS_OWN_NETWORK=1 exec unshare --net "$0" "$@"
+[ -n "${HAS_OWN_NETWORK:-}" ] || HAS_OWN_NETWORK=1 exec unshare --net --mount "$0" "$@"
 ip link set lo up
+mount --bind /dev/null /proc/sys/kernel/random/boot_id # express connections then use TCP too
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh"
 
@@ -15,12 +16,12 @@ start_cluster
 # The filter recognizes the packets of a mount by its group.
 for i in 1 2 3; do
     setpriv --regid "$i" --clear-groups "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster" \
-        mount "$mnt$i" "hard,allow_other${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}" >/dev/null
+        mount "$mnt$i" "allow_other${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}" >/dev/null
 done
 
 GABION_CLUSTER=$(seq -s, -f 127.0.0.1:%.0f $((port + 1)) $((port + N_NODES)))
 export GABION_CLUSTER GABION_BUILD=$build GABION_S3_MOUNT=${mnt}1 GABION_S3_ENDPOINTS=''
-PYTHONPATH=$top/tests XDG_STATE_HOME=$work/state python3 -m faults.plain_io \
+PYTHONPATH=$top/tests python3 -m faults.plain_io \
     "$seed" "$work/progress" "$work/stop" "$mnt"{1,2,3} 2>"$work/load.io" &
 loads+=($!)
 

@@ -3,6 +3,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 4
+mounts_need dir_placement=spread
 
 up_and_mount
 cluster mount "$work/second" >/dev/null

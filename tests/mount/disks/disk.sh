@@ -37,7 +37,7 @@ start_loads() {
         loads+=($!)
     done
     for name in one two; do
-        wait_until 60 test -s "$work/journal/$name" || fail "no operations: $(cat "$work"/load.*)"
+        wait_until 120 test -s "$work/journal/$name" || fail "no operations: $(cat "$work"/load.*)"
     done
 }
 
@@ -51,7 +51,7 @@ no_call_failed() {
 loads_go_on() {
     local n
     n=$(wc -l <"$work/journal/one")
-    wait_until 60 grows "$work/journal/one" $((n + $(sized 10 100))) || fail "$what: no more operations: $(cat "$work"/load.*)"
+    wait_until 120 grows "$work/journal/one" $((n + $(sized 10 100))) || fail "$what: no more operations: $(cat "$work"/load.*)"
     no_call_failed
 }
 
@@ -107,12 +107,12 @@ try() {
     pid=$(cat "$work/cluster/node$victim/pid")
     from=$(stat -c %s "$work/cluster/node$victim/log")
     "$1"
-    wait_until 60 says 'error .*(out of service|log failed|has failed)' || fail "$what: the node does not say so"
+    wait_until 120 says 'error .*(out of service|log failed|has failed)' || fail "$what: the node does not say so"
     loads_go_on
     sleep "$(sized 1 2)"
     loads_go_on
     "not_$1"
-    wait_until 60 says 'replica restarted|log reopened' || fail "$what: the node does not come back"
+    wait_until 120 says 'replica restarted|log reopened' || fail "$what: the node does not come back"
     python3 "$helpers/replicas.py" caught-up "$work/cluster" 60 || fail "$what: it does not catch up"
     kill -0 "$pid" || fail "$what: the node has ended"
     loads_go_on
@@ -135,19 +135,19 @@ try_short_of_room() {
     victim=$1 what="node $1 (leader) has no room for more"
     echo "$what"
     from=$(stat -c %s "$work/cluster/node$victim/log")
-    wait_until 60 gives_way || fail "$what: it keeps the lead"
+    wait_until 120 gives_way || fail "$what: it keeps the lead"
     loads_go_on
     sleep "$(sized 1 2)"
     loads_go_on
     not_full
-    wait_until 60 leads_again || fail "$what: it does not get the lead back"
+    wait_until 120 leads_again || fail "$what: it does not get the lead back"
     python3 "$helpers/replicas.py" caught-up "$work/cluster" 60 || fail "$what: it does not catch up"
     loads_go_on
 }
 
 make_disks
 start_all
-cluster mount "$mnt" timeout=30s >/dev/null
+cluster mount "$mnt" timeout=120s >/dev/null
 start_loads
 try full "$(follower)" follower
 try_short_of_room "$(leader_of 0)"

@@ -120,7 +120,7 @@ start_node 6
 expect_weights "100 100 100 100 100 100"
 wait_whole "a new disk"
 must_log "metadata of an earlier data directory is unused.* directory=$work/ssd6/node-6-"
-! gabion status | grep warning || fail "a warning is left"
+wait_until 120 eval '! gabion status | grep warning' || fail "a warning is left"
 
 # Without its SSD a node stays down. With an empty one it keeps its blocks.
 stop_node 6

@@ -76,7 +76,7 @@ for node in $(node_ids); do
     mkdir -p "$work/cluster/node$node/data"
     mount -t tmpfs -o size=256m tmpfs "$work/cluster/node$node/data"
 done
-MOUNT_OPTIONS=noatime,dir_placement=auto up_and_mount
+MOUNT_OPTIONS=noatime up_and_mount
 mkdir "$mnt"/{t,slow,old}
 
 echo "classes are checked, and changing them moves nothing"

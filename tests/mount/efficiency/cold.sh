@@ -8,6 +8,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 4
+mounts_need dir_placement=spread
 n_dirs=${DIRS:-$(sized 10 20)}
 n_files=${FILES:-50}
 total=$((n_dirs * n_files))

@@ -37,7 +37,7 @@ count_all() {
     [ "$n" -le $(($2 / 3)) ] || fail "$1: $n log entries for $2 files"
 }
 
-MOUNT_OPTIONS+=,dir_placement=spread,timeout=60s
+MOUNT_OPTIONS+=,dir_placement=spread
 up_and_mount
 cross_shard place "$costs" $N_SHARDS
 cross_shard place "$moves" $N_SHARDS
@@ -83,7 +83,7 @@ for round in $(seq "$rounds"); do
         tail -n +2 "$work/places" | (cd "$moves" && xargs ls >/dev/null) || fail "round $round: a synced move is lost"
     else
         [ $((round % 3)) -eq 2 ] || signal_nodes KILL $(seq $N_NODES)
-        kill -9 "$(mount_pid)"
+        crash_machine "$mnt"
         wait $load || true # its calls fail with ENOTCONN
         fusermount3 -u "$mnt"
         cluster umount "$mnt"

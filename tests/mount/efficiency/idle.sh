@@ -34,6 +34,7 @@ wakes_at_most() {
 }
 
 short_form_cluster 3 16
+mounts_need dir_placement=spread
 start_cluster
 mapfile -t nodes < <(cluster pids)
 [ ${#nodes[@]} -eq "$N_NODES" ] || fail "${#nodes[@]} nodes run"

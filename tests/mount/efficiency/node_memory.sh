@@ -7,6 +7,7 @@
 . "$(dirname "$0")/../lib.sh" "$@"
 
 N_NODES=$(sized 4 7) N_SHARDS=$(sized 4 32)
+mounts_need dir_placement=spread
 memory_mib=$(sized 160 256)
 n_mounts=$(sized 2 8)
 n_files=$(sized 2000 4000) # of each mount, stored in the databases

@@ -4,7 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 4
-MOUNT_OPTIONS=dir_placement=auto,legacy_inode_numbers
+MOUNT_OPTIONS=legacy_inode_numbers
 other=$work/other
 
 # The shards share the 1024 slots, the high bits of stored inode numbers.

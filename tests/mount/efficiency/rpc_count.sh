@@ -2,7 +2,7 @@
 #
 # shellcheck shell=bash disable=SC2034,SC2154
 own=$((port + 10007))
-MOUNT_OPTIONS=metrics=127.0.0.1:$own,dir_placement=auto
+MOUNT_OPTIONS=metrics=127.0.0.1:$own
 
 # The RPCs that programs cause, by method. The others are periodic.
 scrape() {

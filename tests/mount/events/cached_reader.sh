@@ -21,7 +21,7 @@ nft 'add table ip cut; add set ip cut ports { type inet_service; flags dynamic; 
     add chain ip cut lose { type filter hook input priority 0; }
     add rule ip cut learn meta skgid 1 add @ports { tcp sport }'
 setpriv --regid 1 --clear-groups "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster" \
-    mount "$reader" hard,allow_other >/dev/null
+    mount "$reader" allow_other >/dev/null
 launcher='exec' gabion watch /w >"$work/events" 2>"$work/state" &
 loads+=($!)
 wait_until 60 grep -qs ready "$work/state" || fail "the watch does not start: $(cat "$work/state")"

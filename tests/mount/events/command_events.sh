@@ -154,7 +154,7 @@ check_old_mount() {
     # shellcheck source=tests/mount/previous.bash
     . "$helpers/previous.bash" "$1"
     mkdir "$work/old" "$mnt/inbox"
-    "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$work/old" -f -o "log_file=$work/old.log" &
+    "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$work/old" -f -o "identity=$GABION_IDENTITY,log_file=$work/old.log" &
     loads+=($!)
     wait_until 60 test -d "$work/old/inbox"
     watch inbox

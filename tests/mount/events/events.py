@@ -154,7 +154,8 @@ def receive():
 
 def pull_mirror():
     remote.run(30)
-    gabion("snapshot", "create", "/source", f"s{next(numbers)}", "--cluster", os.environ["REMOTE"])
+    gabion("snapshot", "create", "/source", f"s{next(numbers)}", "--cluster", os.environ["REMOTE"],
+           "--identity", work / "site/identities/admin.pem")
     gabion("mirror", "run", "/buckets/bucket/mirrored", "--once", stderr=subprocess.DEVNULL)
 
 
@@ -218,7 +219,8 @@ try:
     main, rolled = Changes("work", trees, lambda: s3), Changes("rolled", trees)
     main.files.remove("work/kept")
     source, remote = Changes("source", mounts[:1]), Changes("source", [work / "remote"])
-    gabion("mirror", "add", os.environ["REMOTE"] + ":/source", "/buckets/bucket/mirrored")
+    gabion("mirror", "add", os.environ["REMOTE"] + ":/source", "/buckets/bucket/mirrored",
+           "--source-identity", work / "mirror.pem")
     faults = [crash_mount, upgrade_mount, pause_listener, crash_node, crash_gateway, crash_watch]
     commands = [receive, roll_back, pull_mirror, restore, receive, convert, pull_mirror]
     n_rounds = -(-N_CHANGES // ROUND_CHANGES)

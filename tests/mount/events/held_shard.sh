@@ -4,6 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=1 N_SHARDS=3
+mounts_need dir_placement=spread
 
 sleeper=$work/sleeper changer=$work/changer
 up_and_mount

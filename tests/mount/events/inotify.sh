@@ -13,8 +13,8 @@ listener=$state/mnt
 listen() {
     echo "--- with $*"
     rm -f "$state/log" "$state/pid"
-    XDG_STATE_HOME=$state "${@:2}" "$work/program" "127.0.0.1:$((port + 1)):${bucket#"$mnt"}" "$listener" \
-        -o "inotify,pid_file=$state/pid,log_file=$state/log,syncfs=no,$1"
+    XDG_STATE_HOME=$user_state "${@:2}" "$work/program" "127.0.0.1:$((port + 1)):${bucket#"$mnt"}" "$listener" \
+        -o "inotify,pid_file=$state/pid,log_file=$state/log,$user_client,$1"
 }
 
 check() {
@@ -38,7 +38,8 @@ sync "$bucket"
 install -d -o nobody "$state" "$listener"
 cp "$build/fusefs/gabion-fusefs" "$work/program"
 
-listen respawn
+admit_user root
+listen rw
 check kinds tree listing mounted_file own_changes one_file upload forgotten_parents behind upgrade own_changes crash own_changes
 check unused moved_while_watched working_directory overtaken closes rewritten
 GABION=$build/ctl/gabion check converted
@@ -68,6 +69,7 @@ echo user_allow_other >"$work/fuse.conf"
 mount --bind "$work/fuse.conf" /etc/fuse.conf
 as_nobody=(setpriv --reuid=nobody --regid=nogroup --clear-groups --)
 chown -R nobody "$state"
+admit_user nobody
 listen allow_other "${as_nobody[@]}"
 check kinds one_file
 expect_error "Permission denied" "${as_nobody[@]}" mkdir "$listener/marks/refused"
@@ -76,5 +78,5 @@ if "${as_nobody[@]}" unshare --user --map-root-user --mount true; then check unm
 
 exec 3<>/dev/fuse
 mount -i -t fuse.gabion -o fd=3,rootmode=40000,user_id=0,group_id=0 gabion "$listener"
-expect_error "by descriptor" "$work/program" "127.0.0.1:$((port + 1)):/" /dev/fd/3 -o inotify
+expect_error "by descriptor" "$work/program" "127.0.0.1:$((port + 1)):/" /dev/fd/3 -o "$own_client,inotify"
 exec 3>&-

@@ -7,6 +7,7 @@ findmnt -rno TARGET -t fuse.gabion,fuseblk.gabion | xargs -r umount --lazy --int
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 4
+mounts_need dir_placement=spread
 listener=$work/shared/listener
 
 # For a program without a network. All its processes end when `unshare` is killed.
@@ -158,9 +159,9 @@ echo old >"$mnt/folder/old"
 sync "$mnt/folder/old"
 mount --make-shared -t tmpfs tmpfs "$work/shared"
 mkdir "$listener"
-XDG_STATE_HOME=$work unshare --pid --fork --kill-child --mount-proc --propagation unchanged \
+unshare --pid --fork --kill-child --mount-proc --propagation unchanged \
     "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$listener" -f \
-    -o "inotify,syncfs=no,log_file=$work/cluster/mount.log" &
+    -o "$own_client,inotify,log_file=$work/cluster/mount.log" &
 loads+=($!)
 wait_until 60 test -e "$listener/folder" || fail "the listener is not mounted"
 check_systemd

@@ -3,11 +3,11 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 3
+mounts_need dir_placement=spread
 
 other=$work/other
 mkdir "$other"
-start_cluster --tls
-be_admin
+start_cluster
 cluster mount "$mnt" >/dev/null
 cluster mount "$other" >/dev/null
 mkdir "$mnt"/{w,outside}

@@ -58,6 +58,6 @@ for id in $(node_ids); do
     echo "reserve = 16M" >>"$work/cluster/node$id/storaged.conf"
 done
 
-PYTHONPATH=$top/tests XDG_STATE_HOME=$work/state inside 100 "$top/tests/faults/private_mounts.sh" \
+PYTHONPATH=$top/tests inside 100 "$top/tests/faults/private_mounts.sh" \
     python3 -B -m faults.combined --build "$build" --work "$work" --seed "$seed" \
     --logs "$build/fault-logs/combined-$seed" --namespaces "$(network_of '')" "$@"

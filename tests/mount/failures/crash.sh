@@ -1,11 +1,12 @@
 #!/bin/bash
-# kill -9 of storage nodes and of the mount at random moments of a write load:
+# kill -9 of storage nodes and of the mount's machine at random moments of a write load:
 # everything fsynced is there and right, nothing is corrupt.
 #
 #   ROUNDS=n SEED=s
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 6 2
+mounts_need dir_placement=spread
 rounds=${ROUNDS:-$(sized 3 12)}
 
 # Changes of existing files, which the mount leases.
@@ -17,7 +18,6 @@ check_all() {
     python3 "$helpers/crash_check.py" "$mnt/dir" "$work"/journal && in_place check "$work/changes"
 }
 
-export MOUNT_OPTIONS=timeout=60s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 up_and_mount
 mkdir "$work/journal"
 python3 "$helpers/cross_shard.py" place "$mnt/shards" $N_SHARDS
@@ -37,7 +37,7 @@ for round in $(seq "$rounds"); do
     pause "$(sized 500 3000)"
     if [ $((round % 3)) -eq 0 ]; then
         victim=mount
-        kill -9 "$(mount_pid)"
+        crash_machine "$mnt"
     else
         victim="node $((RANDOM % N_NODES + 1))"
         cluster kill "${victim#node }"
@@ -49,7 +49,7 @@ for round in $(seq "$rounds"); do
         wait $changes || true
         fusermount3 -u "$mnt" || fail "the mount point of a killed fusefs cannot be unmounted"
         cluster umount "$mnt"
-        cluster mount "$mnt" "$MOUNT_OPTIONS" >/dev/null
+        cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
     else
         touch "$work/journal/$round.stop" "$work/changes.stop"
         wait $changes || fail "round $round: a change failed after $victim was killed and restarted: $(cat "$work/changes.err")"

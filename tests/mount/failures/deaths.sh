@@ -1,5 +1,5 @@
 #!/bin/bash
-# kill -9 of gabion-fusefs at random moments: what was fsynced is there; of the
+# A client's machine is lost at random moments: what was fsynced is there; of the
 # rest, at each shard, all up to some moment, and no name without its bytes. Nor
 # does a dead mount keep others out for longer than its session lives.
 #
@@ -8,6 +8,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 4
+mounts_need dir_placement=spread
 deaths=${2:-$(sized 2 200)}
 at_once=$(sized 2 4)
 
@@ -29,7 +30,7 @@ mount_and_write() {
 # kill_mount I LOAD
 kill_mount() {
     pause "$(sized 700 2000)"
-    kill -9 "$(cat "$work"/cluster/mounts/*"mnt$1")"
+    crash_machine "$work/mnt$1"
     wait "$2" || true # its calls fail with ENOTCONN
     fusermount3 -u "$work/mnt$1" || fail "the mount point of a killed mount cannot be unmounted"
     cluster umount "$work/mnt$1" 2>/dev/null || true

@@ -8,11 +8,12 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 6 2
+mounts_need dir_placement=spread
 rounds=${2:-$(sized 4 50)}
 mounts=2
 loads_per_mount=$(sized 1 2)
-timeout=30
-export MOUNT_OPTIONS=timeout=${timeout}s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
+timeout=$(sized 120 30) # the short form shares its machine
+mounts_need "hard,timeout=${timeout}s"
 
 # Two nodes: a leader, mostly, and any other.
 choose_two() {
@@ -68,7 +69,7 @@ start_loads() {
     mkdir "$work/journal"
     for i in $(seq $mounts); do
         dir=$work/mnt$i
-        cluster mount "$dir" "$MOUNT_OPTIONS" >/dev/null
+        cluster mount "$dir" "${MOUNT_OPTIONS:-}" >/dev/null
         [ "$i" -gt 1 ] || mkdir "$dir/shared"
         for j in $(seq 0 $loads_per_mount); do
             name=meta$i$j kind=
@@ -125,7 +126,7 @@ for i in $(seq $mounts); do
     cluster umount "$work/mnt$i" || fail "mount $i could not save everything"
 done
 check_replicas
-cluster mount "$mnt" "$MOUNT_OPTIONS" >/dev/null
+cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
 python3 "$helpers/failover_check.py" "$mnt" "$work/journal" || fail "after a restart"
 check_metadata
 python3 "$helpers/failover_pauses.py" "$work/journal" "$work/rounds" $timeout || fail "a call took longer than $timeout s"

@@ -42,8 +42,9 @@ mend() {
 start_clients() {
     local host
     for host in 101 102 103; do
-        inside "$host" "${dev_cluster[@]}" mount "$work/mnt$host" \
-            "dir_placement=spread,timeout=$([ "$host" -eq 101 ] && echo 2s || echo 30s)" >/dev/null
+        # On a busy machine, connecting may take longer than the timeout of 101.
+        wait_until 120 inside "$host" "${dev_cluster[@]}" mount "$work/mnt$host" \
+            "$([ "$host" -ne 101 ] || echo timeout=2s)" >/dev/null || fail "host $host cannot mount"
     done
     touch "$work/mnt102/register"
     python3 "$helpers/isolated.py" write "$work/mnt102/register" "$work/writes" 2>"$work/writes.err" &

@@ -19,7 +19,7 @@ works() {
         head -c $size /dev/urandom >"$work/$size"
         dd if="$work/$size" of="$mnt/$1-$size" bs=1M conv=fsync status=none || fail "$1: cannot write"
     done
-    inside $client "$build/fusefs/gabion-fusefs" 10.77.0.3:7700,10.77.0.2:7700:/ "$work/reader" -o "identity=$work/reader.pem"
+    inside $client "$build/fusefs/gabion-fusefs" 10.77.0.3:7700,10.77.0.2:7700:/ "$work/reader" -o "identity=$work/reader.pem,nosharecache"
     for size in 8K 1M; do
         cmp "$work/$size" "$work/reader/$1-$size" || fail "$1: cannot read"
     done
@@ -44,7 +44,7 @@ start_nodes
 recovers
 add_client reader --mode ro >/dev/null
 mkdir "$work/reader"
-inside $client "${dev_cluster[@]}" mount "$mnt" respawn >/dev/null
+inside $client "${dev_cluster[@]}" mount "$mnt" >/dev/null
 
 echo "a client does not reach the leader"
 drop $client 1

@@ -6,6 +6,7 @@
 short_form_cluster 6 2
 # With SIGNAL=STOP, the two nodes hang instead.
 TIMEOUT_S=$(sized 3 30)
+LONG_TIMEOUT_S=300 # which no write may wait for
 log=$work/cluster/mount.log
 
 # expect_stored PATH CODING: all its data, except what is still in the metadata
@@ -39,25 +40,27 @@ check_files() {
     cmp -n 1280K "$work/data" "$mnt/appended" || fail "$1: the appended file differs"
 }
 
-# fail_at_once COMMAND: six failures take less than three timeouts
-fail_at_once() {
-    local start=$SECONDS i
-    for i in {1..6}; do
-        ! "$1" "$i" 2>/dev/null || fail "$1 has succeeded"
+# fails_thrice_at_once COMMAND: a call that waits takes at least 7/8 of the timeout
+n_failures=0
+fails_thrice_at_once() {
+    local start_us
+    for _ in 1 2 3; do
+        start_us=${EPOCHREALTIME/[.,]/}
+        ! "$1" $((++n_failures)) 2>/dev/null || fail "$1 has succeeded"
+        [ $((${EPOCHREALTIME/[.,]/} - start_us)) -lt $((TIMEOUT_S * 1000000 * 3 / 4)) ] || return 1
     done
-    [ $((SECONDS - start)) -lt $((3 * TIMEOUT_S)) ] || fail "six failures of $1 took $((SECONDS - start)) s"
+}
+
+# fail_at_once COMMAND: a busy machine may delay some of the failures
+fail_at_once() {
+    wait_until 90 fails_thrice_at_once "$1" || fail "each $1 waits for the timeout"
 }
 
 mkdir "$work/tree"
 cp -a "$top/common" "$top/docs" "$build/ctl/gabion" "$work/tree"
 head -c "$(sized 5000K 150M)" /dev/urandom >"$work/data"
 head -c 900K "$work/data" >"$work/short"
-cluster init >/dev/null
-(umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/key")
-for node in $(node_ids); do
-    echo "keys = $work/key" >>"$work/cluster/node$node/storaged.conf"
-done
-up_and_mount
+MOUNT_OPTIONS=hard,timeout=${LONG_TIMEOUT_S}s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS} up_and_mount
 eval "$(cluster s3)"
 s3 bucket -X PUT -H 'Content-Length: 0' -H 'x-amz-bucket-object-lock-enabled: true'
 mkdir "$mnt"/{sealed,wide,copies,bin}
@@ -75,7 +78,7 @@ rsync -a "$work/tree" "$mnt/"
 tail -c +$((3 * 1024 * 1024 + 1)) "$work/data" >&3
 exec 3>&-
 sync "$mnt/stream" "$mnt"
-[ $((SECONDS - start)) -lt "$(sized 29 120)" ] || fail "the writes took $((SECONDS - start)) s"
+[ $((SECONDS - start)) -lt $LONG_TIMEOUT_S ] || fail "the writes took $((SECONDS - start)) s"
 expect_stored /tree ec:2+2
 grep -q "new data has a narrower code.* code=ec:2+2 .*unreachable_nodes=[56],[56] " "$log" || fail "the log is silent"
 
@@ -104,8 +107,10 @@ await_status "s['narrow']['bytes'] > 5 * $(stat -c %s "$work/data") and s['narro
 echo "under strict_policy, only the first write waits"
 gabion config set strict_policy yes >/dev/null
 await_status "s['writes']['data'] == 'fail' and not s['narrow']['writes']"
-MOUNT_OPTIONS=timeout=${TIMEOUT_S}s remount
+remount
 check_files "during the outage"
+cluster umount "$mnt"
+mount_impatient "$mnt" "timeout=${TIMEOUT_S}s"
 ! write refused 2>/dev/null || fail "a write was acknowledged with 4 of 6 blocks"
 fail_at_once write
 grep -q "too few nodes are reachable to store file data policy=ec:4+2 needed=5 reachable=4" "$log" ||
@@ -124,6 +129,7 @@ start_nodes 3 4 5 6
 wait_until 60 write resumed 2>/dev/null || fail "writes do not resume"
 expect_stored /resumed ec:4+2
 await_status "s['narrow']['objects'] == 0 and s['healthy'] and s['repair']['objects'] == 0"
+remount
 gabion trash restore "$mnt/bin/file" >/dev/null
 for path in tree stream clone appended buckets bin; do
     expect_stored "/$path" ec:4+2

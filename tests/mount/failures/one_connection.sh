@@ -7,11 +7,10 @@
 . "$(dirname "$0")/../lib.sh" "$@"
 
 # The nodes listen ten ports higher, behind a proxy at their addresses.
-cluster init --nodes 3 --shards 2 --tls >/dev/null
+cluster init --nodes 3 --shards 2 >/dev/null
 for id in 1 2 3; do
     echo "listen = 127.0.0.1:$((port + 10 + id))" >>"$work/cluster/node$id/storaged.conf"
 done
-be_admin
 mkdir "$work/other"
 mkfifo "$work/orders" "$work/results"
 python3 "$here/one_connection.py" "$port" "$mnt" "$work/other" "$(sized 30 5)" <"$work/orders" >"$work/results" &

@@ -5,7 +5,8 @@
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 6 1
 
-export MOUNT_OPTIONS=timeout=5s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
+impatient=timeout=5s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS} # only where calls are to give up
+export MOUNT_OPTIONS=timeout=30s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 up_and_mount --set strict_policy=yes
 wait_healthy "at the start"
 head -c 5M /dev/urandom >"$work/data"
@@ -17,6 +18,8 @@ sync "$mnt"
 cmp "$work/data" "$mnt/one"
 
 echo "two nodes down: too few for k+1"
+cluster umount "$mnt"
+mount_impatient "$mnt" "$impatient"
 cluster kill 5
 start=$SECONDS
 if dd if="$work/data" of="$mnt/two" bs=1M conv=fsync 2>"$work/dd"; then
@@ -27,7 +30,7 @@ fi
 remount_not_needed() {
     dd if="$work/data" of="$mnt/two" bs=1M conv=fsync 2>/dev/null && cmp -s "$work/data" "$mnt/two"
 }
-cmp "$work/data" "$mnt/one" || fail "reads with two nodes down"
+wait_until 60 cp "$mnt/one" "$work/read" && cmp "$work/data" "$work/read" || fail "reads with two nodes down"
 cluster start 4
 cluster start 5
 wait_until 60 remount_not_needed || fail "writes do not recover"
@@ -48,7 +51,7 @@ works() {
 wait_until 60 works || fail "the mount does not recover"
 
 echo "the mount stopped in the middle"
-kill -9 "$(mount_pid)"
+crash_machine "$mnt"
 stat "$mnt/one" >/dev/null 2>&1 && fail "alive after kill -9"
 fusermount3 -u "$mnt" || fail "fusermount3 -u after kill -9"
 cluster umount "$mnt"
@@ -64,7 +67,7 @@ kill -CONT "$pid"
 
 echo "a mount that waits for ever gives up an upgrade in time"
 cluster umount "$mnt"
-cluster mount "$mnt" "$MOUNT_OPTIONS,hard" >/dev/null
+cluster mount "$mnt" "$impatient,hard" >/dev/null
 cluster kill 4
 cluster kill 5
 cp "$work/data" "$mnt/waiting" &
@@ -86,7 +89,7 @@ pause_processes "${nodes[@]}"
 pid=$(mount_pid)
 kill -TERM "$pid"
 wait_until 60 grep -q "mount is busy, detaching it" "$work/cluster/mount.log" || fail "it is not being unmounted"
-kill -KILL "$pid"
+kill_mount_processes "$mnt"
 { kill -9 "${loads[0]}" && wait "${loads[0]}"; } 2>/dev/null || true
 loads=()
 cluster umount "$mnt" || fail "the mount's process cannot be killed"

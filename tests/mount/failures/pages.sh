@@ -28,9 +28,7 @@ write() {
 
 kill_mounts() {
     local i
-    for i in 0 1; do
-        kill -9 "$(cat "$work"/cluster/mounts/*"mnt$i")"
-    done
+    crash_machine "$work"/mnt{0,1}
     wait "${loads[@]}" || true # their calls fail with ENOTCONN
     loads=()
     for i in 0 1; do
@@ -38,8 +36,7 @@ kill_mounts() {
     done
 }
 
-up_and_mount --tls
-be_admin
+up_and_mount
 
 is_packed() {
     [ "$(python3 "$helpers/inventory.py" count "$work/cluster" "extent WHERE length >= 65536")" -ge 1 ]

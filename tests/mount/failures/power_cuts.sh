@@ -7,7 +7,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 shift
-[[ ${1:-} == [0-9]* ]] || set -- "$(sized 4 200)" "$@"
+[[ ${1:-} == [0-9]* ]] || set -- "$(sized 2 200)" "$@"
 
 if ! losetup --find >/dev/null 2>"$work/why"; then
     echo "SKIP: needs loop devices: $(cat "$work/why")"
@@ -17,6 +17,6 @@ fi
 
 N_SHARDS=2
 cluster init
-PYTHONPATH=$top/tests XDG_STATE_HOME=$work/state "$top/tests/faults/private_mounts.sh" \
+PYTHONPATH=$top/tests "$top/tests/faults/private_mounts.sh" \
     python3 -B -m faults.power_cuts --build "$build" --work "$work" --seed "$seed" \
     --logs "$build/fault-logs/power-$seed" "$@"

@@ -5,6 +5,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_SHARDS=4
+mounts_need dir_placement=spread
 [ "$(id -u)" -eq 0 ] || exit 77 # needs a small filesystem
 
 cluster init --set strict_policy=yes --set-node reserve=64M
@@ -18,7 +19,7 @@ done
 MOUNT_OPTIONS=timeout=10s
 up_and_mount
 writer=$(mount_pid)
-cluster mount "$other" timeout=120s >/dev/null
+cluster mount "$other" >/dev/null
 head -c 300K /dev/urandom >"$work/data"
 
 # prepare DIR: a leased directory with the durable file "old"

@@ -195,7 +195,7 @@ def check_own_resources(page):
 
 
 def check_server_gone(page):
-    assert page.text("#stale") == ""
+    page.wait_for("#stale", "^$")
     os.kill(int(Path(CLUSTER, "dashboard/pid").read_text()), signal.SIGTERM)
     page.wait_for("#stale", "no connection .* not current")
 

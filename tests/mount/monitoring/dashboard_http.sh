@@ -118,12 +118,12 @@ stop
 
 echo "a replaced identity file is used without a restart"
 cluster down --wipe >/dev/null
-cluster init --tls
+cluster init
 cp "$identities/admin.pem" "$work/admin.pem"
 cluster down --wipe >/dev/null
 url=http://127.0.0.1:$web
 start --listen "$web" --identity "$work/admin.pem"
-cluster up --tls >/dev/null
+cluster up >/dev/null
 cp "$identities/admin.pem" "$work/new.pem"
 mv "$work/new.pem" "$work/admin.pem"
 wait_until 60 state_has '"health":"healthy"' || fail "$(cat "$work/body")"

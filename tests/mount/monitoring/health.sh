@@ -135,6 +135,7 @@ check_clone() {
 }
 
 cluster init --set rewrite_after=1 >/dev/null
+drop_keys
 key="1 $(openssl rand -hex 32)"
 for id in $(node_ids); do
     (umask 077 && echo "$key" >"$work/key$id")

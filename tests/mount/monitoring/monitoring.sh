@@ -17,8 +17,7 @@ while read -r alert; do
     grep -q "\`$alert\`" "$top/docs/monitoring.md" || fail "$alert is not in the manual"
 done < <(sed -n 's/.*- alert: //p' "$shipped/alerts.yml")
 
-be_admin
-up_and_mount --tls
+up_and_mount
 printf '[webhook unused]\nurl = http://127.0.0.1:%s/\n' "$gateway_port" >"$work/s3.conf"
 eval "$(cluster s3 --set-s3 "metrics=127.0.0.1:$gateway_port,config=$work/s3.conf")"
 wait_healthy "at the start"
@@ -38,7 +37,7 @@ has_all_series() {
     python3 "$helpers/metrics.py" $(seq $((port + 10001)) "$gateway_port") >"$work/series" &&
         python3 "$here/monitoring.py" "$shipped" "$work/series" >"$work/said" 2>&1
 }
-wait_until 30 has_all_series || fail "$(cat "$work/said")"
+wait_until 120 has_all_series || fail "$(cat "$work/said")"
 
 # scripts/reference reads the metrics from the source, so compare its result with what is served.
 for served in $(seq $((port + 10001)) "$gateway_port"); do

@@ -8,12 +8,11 @@ findmnt -rno TARGET -t fuse.gabion,fuseblk.gabion | xargs -r umount --lazy --int
 short_form_cluster 1 1
 
 as_user() {
-    setpriv --reuid="$user" --regid="$user" --clear-groups -- env XDG_STATE_HOME="$work/$user" "$@"
+    setpriv --reuid="$user" --regid="$user" --clear-groups -- env XDG_STATE_HOME="$user_state" "$@"
 }
 
-# mount_with OPTIONS
-mount_with() {
-    as_user ./program "127.0.0.1:$((port + 1)):/" "$mnt" -o "auto_unmount,pid_file=$user/pid,log_file=$user/log,$1"
+mount_as_user() {
+    as_user ./program "127.0.0.1:$((port + 1)):/" "$mnt" -o "auto_unmount,$user_client,pid_file=$user/pid,log_file=$user/log"
 }
 
 works() {
@@ -27,8 +26,7 @@ is_removed() {
 # kill_all WHEN
 kill_all() {
     works || fail "user $user: no mount $1"
-    kill -9 "${loads[@]}" "$(cat "$user/pid")"
-    loads=()
+    python3 "$helpers/crashes.py" machine "$(cat "$user/pid")"
     wait_until 60 is_removed || fail "user $user: the dead mount stays $1"
 }
 
@@ -43,15 +41,13 @@ mount --bind fuse /dev/fuse
 
 for user in 65534 0; do
     install -d -o $user $user "$mnt"
-    mount_with rw
-    as_user ./program --upgrade "$mnt"
-    kill_all "after an upgrade"
-
-    mount_with respawn
+    admit_user $user
+    mount_as_user
     client=$(cat $user/pid)
-    loads=("$(ps -o ppid= -p "$client" | xargs)")
     kill -9 "$client"
     wait_until 60 grep -qvx "$client" $user/pid && wait_until 60 works || fail "user $user: no mount after a crash"
+    client=$(cat $user/pid)
     as_user ./program --upgrade "$mnt"
-    kill_all "after a respawn"
+    wait_until 60 has_ended "$client" || fail "user $user: the old client stays" # as the parent of the new one
+    kill_all "after a crash and an upgrade"
 done

@@ -64,6 +64,6 @@ cluster umount "$work/mnt2"
 # A mount of a subdirectory.
 mkdir -p "$mnt/sub/dir"
 echo deep >"$mnt/sub/dir/f"
-"$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 2)):/sub/dir" "$work/mnt2" -o log_file="$work/log2"
+"$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 2)):/sub/dir" "$work/mnt2" -o "$own_client,log_file=$work/log2"
 [ "$(cat "$work/mnt2/f")" = deep ] || fail "subdirectory mount"
 fusermount3 -u "$work/mnt2"

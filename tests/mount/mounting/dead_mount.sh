@@ -1,21 +1,20 @@
 #!/bin/bash
-# The mount of a killed client is replaced by the next mount command, or taken over with `respawn`.
+# A successor takes over from a killed client. If the parent dies too, the next mount command replaces the mount.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 1
 
-# mount_with [OPTIONS]: the paths are relative, and the pid file is one that cleanup() knows.
-mount_with() {
-    env -C "$work" XDG_STATE_HOME="$work/cluster/state" "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" mnt/ \
-        -o "log_file=cluster/mount.log,pid_file=cluster/mounts/${mnt//\//%2F}${1:+,$1}"
+# run_mount [OPTIONS]: the paths are relative, and the pid file is the one that mount_pid reads.
+run_mount() {
+    env -C "$work" "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" mnt/ \
+        -o "$own_client,log_file=cluster/mount.log,pid_file=cluster/mounts/${mnt//\//%2F}${1:+,$1}"
 }
 
-# mount_with_respawn [OPTIONS]: sets $parent
-mount_with_respawn() {
-    mount_with "respawn,timeout=5s,retry=2${1:+,$1}" | cat # no process may keep the pipe open
+# mount_with [OPTIONS]: sets $parent
+mount_with() {
+    run_mount "$@" | cat # no process may keep the pipe open
     parent=$(ps -o ppid= -p "$(mount_pid)" | xargs)
     grep -qx gabion-respawn "/proc/$parent/comm" || fail "the client has no parent"
-    loads=("$parent")
 }
 
 crash() {
@@ -36,7 +35,6 @@ works() {
 # expect_end WHEN
 expect_end() {
     wait_until 60 has_ended "$parent" || fail "$1: the parent does not end"
-    loads=()
     [ "$(count_mounts)" = 0 ] || fail "$1: still mounted"
 }
 
@@ -58,13 +56,13 @@ head -c 16M /dev/urandom >"$mnt/large"
 echo kept >"$mnt/file"
 sync "$mnt/file"
 
-expect_error "already mounted" mount_with
+expect_error "already mounted" run_mount
 pause_processes "$(mount_pid)"
-expect_error "already mounted" mount_with
+expect_error "already mounted" run_mount
 kill -CONT "$(mount_pid)"
 
 exec 3<"$mnt/file"
-crash
+crash_machine "$mnt"
 mount_with
 exec 3<&-
 works || fail "a dead mount that is in use is not replaced"
@@ -72,16 +70,18 @@ works || fail "a dead mount that is in use is not replaced"
 mapfile -t node_pids < <(cat "$work"/cluster/node*/pid)
 ulimit -c 0
 
-# crash_while_invalidating SIGNAL [respawn]: a successor repeats the blocked read, which needs the nodes
+# crash_while_invalidating SIGNAL [with-parent]: a successor repeats the blocked read, which needs the nodes
 crash_while_invalidating() {
     local signal=$1 client
     client=$(mount_pid)
     block_invalidation "${node_pids[@]}" &
     wait_until 60 sh -c "grep -qs fuse_reverse_inval_inode /proc/$client/task/*/stack" ||
         fail "no invalidation waits"
+    : >"$work/cluster/mount.log"
+    [ -z "${2:-}" ] || { kill -9 "$parent" && wait_until 60 has_ended "$parent"; }
     kill "-$signal" "$client"
-    if [ -n "${2:-}" ]; then
-        wait_until 60 grep -q "taking over" "$work/cluster/mount.log" || fail "no successor starts"
+    if [ -z "${2:-}" ]; then
+        wait_until 60 grep -qa "taking over" "$work/cluster/mount.log" || fail "no successor starts"
         kill -CONT "${node_pids[@]}"
     fi
     if ! wait_until 60 has_ended "$client"; then
@@ -93,26 +93,22 @@ crash_while_invalidating() {
 }
 
 for signal in KILL SYS; do # the second is one that dumps core
-    crash
-    mount_with hard
-    crash_while_invalidating $signal
+    crash_while_invalidating $signal with-parent
     mount_with
 done
 
-crash
-mount_with_respawn hard
-crash_while_invalidating KILL respawn
+crash_while_invalidating KILL
 wait_until 60 works || fail "no mount after a crash during an invalidation"
 crash
 wait_until 60 works || fail "no mount after the second crash"
 kill "$parent"
 expect_end "after SIGTERM"
 
-mount_with_respawn
+mount_with
 umount -i "$mnt"
 expect_end "after umount"
 
-mount_with_respawn
+mount_with timeout=5s
 mapfile -t nodes < <(node_ids)
 signal_nodes STOP "${nodes[@]}"
 : >"$work/cluster/mount.log"
@@ -132,17 +128,20 @@ expect_end "after the dead mount was unmounted"
 serve_descriptor() {
     exec 7<>/dev/fuse
     mount -i -t fuse.gabion -o fd=7,rootmode=40000,user_id=0,group_id=0 gabion "$mnt"
-    setpriv --reuid="$1" "${by_descriptor[@]}" -f 2>>"$work/cluster/mount.log" &
-    echo $! >"$work/cluster/mounts/${mnt//\//%2F}"
+    admit_user "$1"
+    by_descriptor=(setpriv --reuid="$1" env XDG_STATE_HOME="$user_state"
+        "$work/program" "127.0.0.1:$((port + 1)):/" /dev/fd/7 -o "$user_client")
+    "${by_descriptor[@]}" -f 2>>"$work/cluster/mount.log" &
+    parent=$!
     works || fail "user $1 does not serve the descriptor"
+    pgrep -P "$parent" >"$work/cluster/mounts/${mnt//\//%2F}"
 }
 
 cp "$build/fusefs/gabion-fusefs" "$work/program"
-by_descriptor=(env XDG_STATE_HOME="$work/cluster/state" "$work/program" "127.0.0.1:$((port + 1)):/" /dev/fd/7 -o hard)
 for user in 0 65534; do
     serve_descriptor $user
     exec 7>&-
-    crash_while_invalidating KILL
+    crash_while_invalidating KILL with-parent
     wait_until 60 eval '{ stat -f "$mnt" 2>&1 || true; } | contains "not connected"' || fail "the mount is not dead"
     umount -il "$mnt"
 done
@@ -150,8 +149,8 @@ done
 # A second client refuses a descriptor, whether or not a request is waiting.
 serve_descriptor 65534
 expect_error "already served" timeout 60 "${by_descriptor[@]}"
-guard=$(pgrep -P "$(mount_pid)")
-crash
+guard=$(guard_of "$(mount_pid)")
+crash_machine "$mnt"
 wait_until 60 has_ended "$guard" || fail "the guard does not end"
 stat -f "$mnt" 7>&- 2>/dev/null &
 expect_error "already served" timeout 60 "${by_descriptor[@]}"

@@ -6,26 +6,22 @@
 short_form_cluster 1 2
 real=$build/fusefs/gabion-fusefs
 source=127.0.0.1:$((port + 1)):/
-pid_file=cluster/mounts/${mnt//\//%2F} # one that cleanup() knows
-options=log_file=cluster/mount.log,pid_file=$pid_file,conf=client.conf,dir_placement=spread,syncfs=$GABION_SYNCFS
-export XDG_STATE_HOME=$work/cluster/state
+pid_file=cluster/mounts/${mnt//\//%2F}
+options=$own_client,log_file=cluster/mount.log,pid_file=$pid_file,conf=client.conf,dir_placement=spread
 cd "$work"
 
 upgrade() {
     "$real" --upgrade "$mnt"
 }
 
-# A crash would only start the next client, so cleanup() kills the parent first.
 note_parent() {
     parent=$(ps -o ppid= -p "$(cat "$pid_file")" | xargs)
-    loads=("$parent")
 }
 
 # expect_end PID: of the mount's last process
 expect_end() {
     wait_until 60 has_ended "$1" || fail "process $1 does not end"
     ! grep " $mnt " /proc/self/mountinfo || fail "still mounted"
-    loads=()
 }
 
 # is_listed_as ID: by the process that serves now
@@ -124,7 +120,7 @@ ln -s "$real" program
 touch client.conf
 
 echo "upgrades and crashes"
-./program "$source" mnt -o "$options,respawn,writeback_time=60s"
+./program "$source" mnt -o "$options,writeback_time=60s"
 note_parent
 mount --bind "$mnt/top" bound
 wait_until 60 eval 'gabion mounts | contains " $mnt "' || fail "the mount is not listed"
@@ -157,18 +153,15 @@ kill "$parent"
 expect_end "$parent"
 
 echo "in the foreground, with programs that fail"
-cp --remove-destination "$real" program
 ./program "${source}top" mnt -f -o "$options" &
 command=$!
 wait_until 60 test -e "$mnt/open" || fail "no mount"
 exec 3>>"$mnt/open"
 mv other/top other/moved
-ln -sf "$real" program
 upgrade
-wait_until 60 test /proc/$command/exe -ef "$real" || fail "the command still needs the old release"
 echo nonsense >client.conf
 fails_to_upgrade client.conf
-printf '[client]\ntimeout = 5s\n' >client.conf
+printf '[client]\ntimeout = %s\n' "$(sized 60s 5s)" >client.conf
 upgrade
 rm program
 fails_to_upgrade "cannot start"
@@ -187,7 +180,7 @@ expect_error "not an open descriptor" ./program "$source" /dev/fd/7 7</dev/null
 exec 7<>/dev/fuse
 expect_error "has not been mounted" ./program "$source" /dev/fd/7
 mount -i -t fuse.gabion -o fd=7,rootmode=40000,user_id=0,group_id=0 gabion "$mnt"
-./program "$source" /dev/fd/7 -o "$options,respawn,ro"
+./program "$source" /dev/fd/7 -o "$options,ro"
 exec 7>&-
 note_parent
 upgrade

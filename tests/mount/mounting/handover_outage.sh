@@ -3,11 +3,10 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=2 N_SHARDS=2
-MOUNT_OPTIONS=respawn,hard,leases=no,legacy_inode_numbers
+mounts_need dir_placement=spread
+MOUNT_OPTIONS=leases=no,legacy_inode_numbers
 
-be_admin
-up_and_mount --tls --set replicas=1
-loads=("$(ps -o ppid= -p "$(mount_pid)" | xargs)") # or it would start the next client
+up_and_mount --set replicas=1
 for i in {1..100}; do
     dir=$mnt/$i
     mkdir "$dir"
@@ -62,7 +61,8 @@ wait_until 60 has_restarted 3 || fail "the mount has not restarted again"
 # This precedes the first listener, for which mounts write back at once.
 echo "A close that cannot reach its shard holds up an exit only until all data is saved"
 exiting=$work/exiting
-cluster mount "$exiting" hard,leases=no,syncfs=no,timeout=1s,writeback_time=1min,log_level=debug >/dev/null
+# A mount with a journal would leave the data there if its shard took a second to reply.
+GABION_MOUNT_STATE=$work/cluster/cluster.conf cluster mount "$exiting" hard,leases=no,syncfs=no,timeout=1s,writeback_time=1min,log_level=debug >/dev/null
 pid=$(cat "$work"/cluster/mounts/*exiting)
 (exec 3<"$exiting/${dir##*/}/read" && flock 3 && touch "$work/locked" && exec sleep 600) &
 locker=$!

@@ -27,8 +27,7 @@ finish_mount() {
     [ $code -eq "$1" ] || fail "exit code $code, not $1: $(cat "$work/stderr")"
 }
 
-start_cluster --nodes 3 --shards 1 --tls
-be_admin
+start_cluster --nodes 3 --shards 1
 add_client web >/dev/null
 for id in 1 2 3; do cluster kill $id; done
 

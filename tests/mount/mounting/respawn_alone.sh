@@ -21,17 +21,12 @@ crash() {
 # mount_job OPTIONS: with an identity whose file is then removed
 mount_job() {
     cp "$work/job.pem" "$work/copy.pem"
-    XDG_STATE_HOME=$work/state "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$mnt" \
-        -o "respawn,identity=$work/copy.pem,log_file=$log,pid_file=$pid_file,$1"
+    "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$mnt" \
+        -o "nosharecache,identity=$work/copy.pem,log_file=$log,pid_file=$pid_file,$1"
     rm "$work/copy.pem"
 }
 
-note_parent() {
-    loads=("$(ps -o ppid= -p "$(cat "$pid_file")" | xargs)") # or it would start the next client
-}
-
-be_admin
-start_cluster --tls
+start_cluster
 cluster mount "$other" >/dev/null
 gabion client add job "$work/job.pem" --authority "$work/cluster/identities/authority.pem" >/dev/null
 mkdir "$other/secret" "$other/home"
@@ -40,11 +35,10 @@ gabion trash set /home --keep 1d >/dev/null
 head -c 36M /dev/urandom >"$work/film"
 
 echo "a crash during an outage that outlasts timeout=, under ulimit -v and -f"
-(ulimit -v $((8 << 20)) -f 2048 && mount_job timeout=2s,writeback_time=1min)
-note_parent
+(ulimit -v $((8 << 20)) -f 2048 && mount_job timeout=2s,retry=60s,writeback_time=1min,syncfs=no)
 mkfifo "$work/turn" "$work/ready"
 python3 - "$mnt/secret" "$work" <<'PROGRAM' &
-import ctypes, mmap, os, sys
+import ctypes, errno, mmap, os, sys, time
 os.chdir(sys.argv[1])
 def pause():
     open(sys.argv[2] + "/ready", "w").close()
@@ -64,7 +58,14 @@ with open("film", "wb", buffering=0) as film:
     pause()
     view.close()
     pause()
-    os.fsync(film)
+    for n_left in range(120, -1, -1):  # The nodes have only just started.
+        try:
+            os.fsync(film)
+            break
+        except OSError as error:
+            if n_left == 0 or error.errno not in (errno.ETIMEDOUT, errno.EHOSTUNREACH):
+                raise
+            time.sleep(0.5)
 PROGRAM
 program=$!
 loads+=("$program")
@@ -91,6 +92,8 @@ cmp "$work/film" "$other/secret/film"
 [ "$(tr -cd n <"$other/secret/array" | wc -c)" = 40960 ] || fail "mapped pages are lost"
 
 echo "one removal stays one across a crash and an upgrade"
+cluster umount "$mnt" # timeout= would also limit the start of the new program
+(ulimit -v $((8 << 20)) -f 2048 && mount_job writeback_time=1min,syncfs=no)
 mkdir -p "$mnt"/home/tree/{1..3}
 touch "$mnt"/home/tree/{1..3}/file
 python3 - "$mnt/home/tree" "$work" <<'PROGRAM' &
@@ -138,7 +141,6 @@ cluster umount "$mnt"
 echo "the caches fit a control group"
 new_memory_group 160M
 (join_memory_group && mount_job rw)
-note_parent
 copies=()
 for n in {1..8}; do
     cp "$work/film" "$mnt/$n" &
@@ -170,4 +172,3 @@ frame = entry("/proc/self/pagemap", address // mmap.PAGESIZE) % 2**55
 assert frame == 0 or entry("/proc/kpagecgroup", frame) != os.stat(sys.argv[3]).st_ino
 PROGRAM
 cluster umount "$mnt"
-loads=()

@@ -129,7 +129,8 @@ def damage():
         assert CASE not in ("bit", "header") or error_of(open, HERE / "copy") == errno.EIO
         assert (HERE / "original").read_bytes() == b"saved"
         event()
-    assert (THERE / "copy").read_bytes() == b""
+    eventually(lambda: (THERE / "copy").read_bytes() != b"")  # from the journal
+    assert (THERE / "copy").read_bytes() == UNSAVED
 
 
 def faults():
@@ -202,7 +203,7 @@ def neighbor():
 
 def disk():
     """A busy local disk must not delay the successor, so it changes no marker of a session."""
-    markers = PID_FILE.parents[1] / "state/gabion/sessions"
+    markers = Path(os.environ["XDG_STATE_HOME"], "gabion/sessions")
     before = markers.stat().st_mtime_ns
     crash()
     assert markers.stat().st_mtime_ns == before

@@ -6,18 +6,14 @@
 N_NODES=3 N_SHARDS=1
 pid_file=$work/cluster/mounts/${mnt//\//%2F}
 log=$work/cluster/mount.log
-options=respawn,writeback_time=60s,syncfs=no,log_file=$log,pid_file=$pid_file
-export GABION_CLUSTER=127.0.0.1:$((port + 2))
+# Another test's sync(2) must not save the changes. Earlier releases need `respawn`.
+options=identity=$identities/admin.pem,respawn,writeback_time=60s,syncfs=no,log_file=$log,pid_file=$pid_file
 ulimit -c 0
-
-note_parent() {
-    loads=("$(ps -o ppid= -p "$(cat "$pid_file")" | xargs)") # or it would start the next client
-}
 
 # mount_by NODE: without a folder for the markers of sessions
 mount_by() {
-    XDG_STATE_HOME=none "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + $1)):/" "$mnt" -o "$options"
-    note_parent
+    install -D /dev/null "$XDG_STATE_HOME/unmarked/gabion/sessions"
+    XDG_STATE_HOME=$XDG_STATE_HOME/unmarked "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + $1)):/" "$mnt" -o "$options"
 }
 
 check() {
@@ -25,6 +21,7 @@ check() {
 }
 
 start_cluster
+export GABION_CLUSTER=127.0.0.1:$((port + 2))
 cluster mount "$work/other" >/dev/null
 
 # The parent stays at the release that has started it.
@@ -32,8 +29,7 @@ old=$build
 # shellcheck source=tests/mount/previous.bash
 ! is_long_form || . "$helpers/previous.bash" 0.4.0
 ln -s "$old/fusefs/gabion-fusefs" "$work/program"
-XDG_STATE_HOME=$work/cluster/state "$work/program" "$GABION_CLUSTER:/" "$mnt" -o "$options"
-note_parent
+"$work/program" "$GABION_CLUSTER:/" "$mnt" -o "$options"
 ln -sf "$build/fusefs/gabion-fusefs" "$work/program"
 "$work/program" --upgrade "$mnt"
 check handle
@@ -59,4 +55,3 @@ for damage in bit noise $(sized "" "header empty"); do
     grep -q "the mount is read-only.*damaged" "$log" || fail "$damage: the log gives no reason"
 done
 cluster umount "$mnt"
-loads=()

@@ -30,7 +30,7 @@ waits_for_lock() {
     grep -qs request_wait_answer "/proc/$1/wchan"
 }
 
-# check_sleeps WHAT
+# check_sleeps WHAT: a client holds programs for 30 s at most, so the waits for their release are shorter
 check_sleeps() {
     local writer holder waiter round
     cluster mount "$mnt" >/dev/null
@@ -47,23 +47,23 @@ check_sleeps() {
     wait_until 30 waits_for_lock $waiter || fail "$1: no program waits for the lock"
 
     exec 5<$state
-    wait_until 5 writer_goes_on || fail "$1: a reader of the file stops programs"
+    wait_until 20 writer_goes_on || fail "$1: a reader of the file stops programs"
     exec 5<&-
     for round in 1 2; do
         exec 5>>$state
         is_held $writer || fail "$1: a writer may be in a request at sleep $round"
         is_held $waiter || fail "$1: a wait for a lock goes on at sleep $round"
         exec 5>&-
-        wait_until 10 writer_goes_on || fail "$1: the writer stays stopped after sleep $round"
-        wait_until 10 waits_for_lock $waiter || fail "$1: the wait for the lock has ended"
+        wait_until 20 writer_goes_on || fail "$1: the writer stays stopped after sleep $round"
+        wait_until 20 waits_for_lock $waiter || fail "$1: the wait for the lock has ended"
     done
     kill $holder
     wait $waiter || fail "$1: the wait for the lock has failed"
 
     exec 5>>$state
     is_held $writer || fail "$1: the last sleep holds nothing"
-    kill -9 "$(mount_pid)"
-    wait_until 10 has_ended $writer || fail "$1: a program stays stopped after the client's death"
+    crash_machine "$mnt"
+    wait_until 60 has_ended $writer || fail "$1: a program stays stopped after the client's death"
     exec 5>&-
     loads=()
     fusermount3 -uz "$mnt"

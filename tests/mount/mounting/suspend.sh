@@ -13,7 +13,7 @@ has_copied() {
     [ "$(wc -l <"$work/copies")" -gt "$1" ]
 }
 
-up_and_mount
+MOUNT_OPTIONS=timeout=30s up_and_mount
 head -c 3M /dev/urandom >"$work/photo"
 : >"$work/copies"
 (while cp "$work/photo" "$mnt/copy" && cmp "$work/photo" "$mnt/copy"; do echo >>"$work/copies"; done) &

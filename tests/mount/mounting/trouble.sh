@@ -15,39 +15,39 @@ echo "mount"
 expect_error "frobnicate" "$fusefs" "$seed_node:/" "$other" -o frobnicate=1
 expect_error "cache_size" "$fusefs" "$seed_node:/" "$other" -o cache_size=lots
 expect_error "timeout" "$fusefs" "$seed_node:/" "$other" -o timeout=-3
-expect_error "$work/absent" "$fusefs" "$seed_node:/" "$work/absent"
+expect_error "$work/absent" "$fusefs" "$seed_node:/" "$work/absent" -o "$own_client"
 touch "$work/file"
-expect_error "$work/file" "$fusefs" "$seed_node:/" "$work/file"
+expect_error "$work/file" "$fusefs" "$seed_node:/" "$work/file" -o "$own_client"
 mkdir "$work/full"
 touch "$work/full/x"
 for options in defaults nonempty; do
-    "$fusefs" "$seed_node:/" "$work/full" -o $options 2>"$work/said.$options" || fail "a stray file keeps it from mounting"
+    "$fusefs" "$seed_node:/" "$work/full" -o "$own_client,$options" 2>"$work/said.$options" || fail "a stray file keeps it from mounting"
     fusermount3 -u "$work/full"
 done
 grep -q "not empty.*$work/full" "$work/said.defaults" && [ ! -s "$work/said.nonempty" ] || fail "$(tail "$work"/said.*)"
 expect_error "127.0.0.1:1" "$fusefs" "127.0.0.1:1:/" "$other" -o timeout=1s
-expect_error "nowhere" "$fusefs" "$seed_node:/nowhere" "$other"
+expect_error "nowhere" "$fusefs" "$seed_node:/nowhere" "$other" -o "$own_client"
 expect_error "no-source" "$fusefs" no-source "$other"
 expect_error "$work/absent.conf" "$fusefs" "$seed_node:/" "$other" -o "conf=$work/absent.conf"
 expect_error "none of 2 nodes" "$fusefs" "127.0.0.1:1,127.0.0.1:2:/" "$other" -o timeout=1s,pid_file="$work/pid"
 [ ! -e "$work/pid" ] || fail "a mount that failed leaves its pid file"
 ! findmnt -n "$other" >/dev/null || fail "something was mounted"
-"$fusefs" "$seed_node:/" "$other" -o _netdev,nofail,noatime,x-systemd.automount,comment=hi,defaults,rw
+"$fusefs" "$seed_node:/" "$other" -o "$own_client,_netdev,nofail,noatime,x-systemd.automount,comment=hi,defaults,rw"
 fusermount3 -u "$other"
 if [ "$(id -u)" -eq 0 ]; then
-    unshare -m bash -c "mount -t tmpfs none /dev && $(printf '%q ' "$fusefs" "$seed_node:/" "$other")" 2>"$work/said" &&
+    unshare -m bash -c "mount -t tmpfs none /dev && $(printf '%q ' "$fusefs" "$seed_node:/" "$other" -o "$own_client")" 2>"$work/said" &&
         fail "mounted without /dev/fuse"
     grep -q '/dev/fuse' "$work/said" || fail "no /dev/fuse: $(cat "$work/said")"
 
     # What fusermount3 says to those who may not mount there.
-    chmod 711 "$work"
+    admit_user 65534
     nobody() {
         setpriv --reuid=65534 --regid=65534 --clear-groups -- "$@"
     }
     if nobody test -x "$fusefs"; then
         expect_error "no write access to mountpoint $other" unshare -m bash -c "
             mount -t tmpfs none /dev && mknod -m 666 /dev/fuse c 10 229 && mknod -m 666 /dev/null c 1 3 &&
-            setpriv --reuid=65534 --regid=65534 --clear-groups -- $(printf '%q ' "$fusefs" "$seed_node:/" "$other")"
+            setpriv --reuid=65534 --regid=65534 --clear-groups -- $(printf '%q ' env "XDG_STATE_HOME=$user_state" "$fusefs" "$seed_node:/" "$other" -o "$user_client")"
     fi
 fi
 
@@ -57,22 +57,17 @@ expect_error "no node 9" cluster kill 9
 expect_error "--nodes" cluster up --nodes many
 cluster mount "$mnt" >/dev/null || fail "mounting what is mounted already is no failure"
 cluster mount "$other" >/dev/null
-kill -9 "$(cat "$work"/cluster/mounts/*other)"
+crash_machine "$other"
 wait_until 60 bash -c "! ls '$other' 2>/dev/null" || fail "a mount outlives its program"
 wait_healthy "with a dead mount"
-cluster status >"$work/said"
+wait_until 60 cluster status >"$work/said"
 grep -qF "mount $other (its program has died)" "$work/said" || fail "status does not show a dead mount"
 cluster mount "$other" >/dev/null || fail "a dead mount is in the way"
 cluster umount "$other"
-cluster mount "$other" timeout=2s >/dev/null
-exec 5>"$other/unsaved"
-head -c 100000 /dev/urandom >&5
-signal_nodes STOP 1 2 3 4 5 6 # while the mount still has the file's lease
-head -c 100000 /dev/urandom >&5 || true # it may be told already
-for id in 1 2 3 4 5 6; do
-    cluster kill $id
-done
-exec 5>&-
+# This mount can have no journal, so an unmount during an outage loses what it has.
+GABION_MOUNT_STATE=$work/file cluster mount "$other" timeout=2s,retry=60s >/dev/null
+mapfile -t nodes < <(cat "$work"/cluster/node*/pid)
+{ echo text && kill -9 "${nodes[@]}"; } >"$other/unsaved" # before the close, which would commit it
 expect_error "could not be saved" cluster umount "$other"
 cluster up >/dev/null
 
@@ -120,4 +115,4 @@ for i in range(200):
 PY
 echo alive >"$mnt/alive"
 [ "$(cat "$mnt/alive")" = alive ] || fail "the daemon does not go on after garbage"
-cluster status >/dev/null || fail "a node died of garbage"
+wait_until 120 cluster status >/dev/null || fail "a node died of garbage"

@@ -4,12 +4,11 @@
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 1
 
-# start_client DIRECTORY: sets $client.
+# start_client DIRECTORY: sets $client, to the parent that forwards signals.
 start_client() {
     mkdir -p "$1"
-    "$build/fusefs/gabion-fusefs" -f "127.0.0.1:$((port + 1)):/" "$1" 2>>"$work/cluster/mount.log" &
+    "$build/fusefs/gabion-fusefs" -f "127.0.0.1:$((port + 1)):/" "$1" -o "$own_client" 2>>"$work/cluster/mount.log" &
     client=$!
-    loads+=("$client")
     wait_until 60 mountpoint -q "$1" || fail "not mounted: $1"
 }
 
@@ -61,4 +60,16 @@ terminate "$client"
 expect_mounts "$work/d" tmpfs "moved away, at the old path"
 expect_mounts "$work/e" "" "moved away, at the new path"
 umount "$work/d/mnt"
-loads=()
+
+echo "a client that ends late leaves the next filesystem with its device number alone"
+cluster mount "$work/first" syncfs=no >/dev/null
+first=$(mount_pid "$work/first")
+pause_processes "$first"
+fusermount3 -u "$work/first"
+cluster mount "$work/next" syncfs=no >/dev/null
+next=$(mount_pid "$work/next")
+pause_processes "$next"
+kill -CONT "$first"
+wait_until 1 has_ended "$first" || true
+fusermount3 -u "$work/next" || fail "the new mount is busy"
+kill -CONT "$next"

@@ -108,7 +108,7 @@ remount
 check_metadata
 
 echo "with nothing unsaved, the client exits although it cannot return its leases and locks"
-MOUNT_OPTIONS=$MOUNT_OPTIONS,syncfs=no,log_level=debug remount # with fuseblk, close(2) would wait
+MOUNT_OPTIONS=$MOUNT_OPTIONS,log_level=debug remount
 exec 3<>"$mnt/read" 4<"$mnt/direct"
 flock 4
 echo changed >&3

@@ -134,7 +134,7 @@ check
 echo "the mount is killed"
 start 2
 wait_until 300 is_under_way || fail "the programs do not get on: $(wc -l "$work"/saved.*)"
-kill -9 "$(mount_pid)"
+crash_machine "$mnt"
 kill_programs
 cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null 2>&1
 check

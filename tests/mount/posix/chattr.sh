@@ -69,7 +69,8 @@ gabion volume convert /data --yes >/dev/null
 expect_error "not permitted" rm "$data/logs/log"
 
 echo "receivers change and remove protected files"
-gabion2 mirror add "127.0.0.1:$((port + 1)):/data" /mirror >/dev/null
+admit_mirrors
+add_mirror2 "127.0.0.1:$((port + 1)):/data" /mirror >/dev/null
 transfer one
 chattr -i "$data" "$data/link"
 chattr -R -i "$data/gone"

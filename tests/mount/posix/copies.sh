@@ -9,7 +9,7 @@ short_form_cluster 1 2
 
 mkdir "$work"/{cluster,local}
 mount -t tmpfs -o size=4g gabion-test "$work/cluster" # syncs would take most of the time
-up_and_mount
-cluster mount "$work/second" dir_placement=auto >/dev/null
+MOUNT_OPTIONS=dir_placement=spread up_and_mount
+cluster mount "$work/second" >/dev/null
 python3 "$here/copies.py" "$mnt" "$work/second" "$work/local" "$seed" "${2:-$(sized 16 2000)}"
 check_metadata

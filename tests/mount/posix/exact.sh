@@ -3,6 +3,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 2
+mounts_need dir_placement=spread
 
 shown() {
     find "$mnt" -printf '%P %s %b %T@ %C@\n' | LC_ALL=C sort
@@ -18,7 +19,7 @@ SEED=$seed python3 "$here/exact.py" "$work/second/unleased" "$mnt/unleased"
 
 echo "when the mount cannot see the programs"
 mkdir "$mnt/hidden" "$work/blind"
-unshare --pid --fork --kill-child "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$work/blind" -f -o syncfs=no &
+unshare --pid --fork --kill-child "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$work/blind" -f -o "$own_client" &
 loads=($!)
 wait_until 60 test -d "$work/blind/hidden" || fail "no mount"
 python3 "$here/exact.py" "$work/blind/hidden" "$mnt/hidden" hidden

@@ -3,6 +3,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 4
+mounts_need dir_placement=spread
 
 handles() {
     python3 "$helpers/handles.py" "$@"
@@ -38,7 +39,7 @@ done
 # The way up ends at the directory that is mounted.
 sub=$work/sub
 mkdir "$sub"
-"$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/top" "$sub" -o log_file="$work/sub.log"
+"$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/top" "$sub" -o "$own_client,log_file=$work/sub.log"
 opens "$sub" "${of[a/b/c]}" "$sub/moved/b/c" "a directory below the mounted one"
 opens "$sub" "${of[outside]}" ESTALE "a directory beside the mounted one"
 opens "$sub" "${of[top]}" ESTALE "another mount's handle of the mounted directory"

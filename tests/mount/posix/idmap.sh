@@ -6,7 +6,7 @@ if ! printf '6.12\n%s\n' "$(uname -r)" | sort -CV || ! unshare --user true; then
 fi
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
-N_NODES=1 N_SHARDS=1
+N_NODES=1 N_SHARDS=1 MOUNT_OPTIONS=allow_idmap=auto
 if [ "$(stat -Lc %i /proc/self/ns/pid)" != $((0xeffffffc)) ] || grep -qs '^/' /etc/exports; then
     MOUNT_OPTIONS=allow_idmap # 'auto' would not allow it here
 fi
@@ -32,7 +32,7 @@ python3 "$here/overlay.py" /var/tmp "$mnt"
 cluster umount "$mnt"
 
 echo "by default, the client also knows callers whose IDs /proc does not show"
-"$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$mnt" -f -o allow_other &
+"$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$mnt" -f -o "$own_client,allow_other" &
 loads=($!)
 wait_until 60 test -d "$mnt/same" || fail "no mount with the defaults"
 python3 "$here/idmap.py" "$mnt" unmapped
@@ -41,7 +41,7 @@ end_loads
 
 # mount_blind OPTIONS: the client cannot see its callers
 mount_blind() {
-    unshare --pid --fork --kill-child "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$mnt" -f -o "syncfs=no,$1" &
+    unshare --pid --fork --kill-child "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$mnt" -f -o "$own_client,$1" &
     loads=($!)
     wait_until 60 test -d "$mnt/same" || fail "no mount with $1"
 }
@@ -62,5 +62,5 @@ end_loads
 
 exec 3<>/dev/fuse
 mount -i -t fuse.gabion -o fd=3,rootmode=40000,user_id=0,group_id=0 gabion "$mnt"
-expect_error "by descriptor" "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" /dev/fd/3 -o allow_idmap
+expect_error "by descriptor" "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" /dev/fd/3 -o "$own_client,allow_idmap"
 exec 3>&-

@@ -11,7 +11,7 @@ other=$work/other
 
 # mount_other OPTIONS: its messages are in $work/said
 mount_other() {
-    "$client" "127.0.0.1:$((port + 1)):/" "$other" -o "pid_file=$work/pid,$1" 2>"$work/said" || fail "$(cat "$work/said")"
+    "$client" "127.0.0.1:$((port + 1)):/" "$other" -o "$own_client,pid_file=$work/pid,$1" 2>"$work/said" || fail "$(cat "$work/said")"
     loads=("$(cat "$work/pid")")
 }
 
@@ -38,7 +38,7 @@ echo "options that the kernel cannot honour"
 mount_other btime,allow_idmap,syncfs,inotify
 warns_before 6.6 "btime has no effect"
 warns_before 6.12 "allow_idmap has no effect"
-warns_before 6.18 "sync and syncfs will not save"
+warns_before 6.18 "syncfs will report no errors"
 birth=$(stat -c %W "$other/cases")
 if has_linux 6.6; then [ "$birth" -gt 0 ]; else [ "$birth" -eq 0 ]; fi || fail "the birth time is $birth"
 
@@ -48,7 +48,7 @@ unmount_other
 
 echo "syncfs also warns on a stable device"
 mount_other syncfs,stable_device
-warns_before 6.18 "sync and syncfs will not save"
+warns_before 6.18 "syncfs will report no errors"
 unmount_other
 
 echo "overlayfs reads the files that it has copied up"

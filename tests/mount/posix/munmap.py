@@ -84,6 +84,7 @@ def hand_over_during_close(path, other, hand_over):
     process then wakes late, because it has the lowest priority on a busy processor."""
     client, processor = int(sys.argv[3]), {min(os.sched_getaffinity(0))}
     reader, writer = os.pipe()
+    pause_reader, pause_writer = os.pipe()
 
     def close_slowly():
         os.sched_setaffinity(0, processor)
@@ -94,7 +95,7 @@ def hand_over_during_close(path, other, hand_over):
 
     def resume_client():
         os.sched_setaffinity(0, processor)
-        checks.eventually(lambda: state_of(client) == "T", "the client is not stopped")
+        os.read(pause_reader, 1)
         # This is the length of the pause. The main process cannot end it, because on newer
         # kernels its munmap waits for the client.
         time.sleep(1)
@@ -113,6 +114,7 @@ def hand_over_during_close(path, other, hand_over):
                     early.store(0, bytes([value]))
                     os.kill(client, signal.SIGSTOP)
                     checks.eventually(lambda: state_of(client) == "T", "the client is not stopped")
+                    os.write(pause_writer, b"x")
                     early.close()
                     os.write(writer, b"x")
                     checks.eventually(lambda: state_of(closer) == "D" or state_of(client) != "T",

@@ -8,6 +8,8 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import crashes
+
 here, there, pid_file, client = map(Path, sys.argv[1:5])
 descriptors = os.open("/proc/self/fd", os.O_RDONLY)
 
@@ -128,7 +130,7 @@ def crash() -> None:
     with start("job"):
         os.fsync(draft(".", bytes(100_000)))
         refused(errno.ETXTBSY, lambda: os.truncate(there / "job", 0))
-        kill_client()
+        crashes.crash_machine(int(pid_file.read_text()))
         os.truncate(there / "job", 0)
 
 

@@ -7,6 +7,7 @@ fi
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=1 N_SHARDS=2
+mounts_need dir_placement=spread
 other=$work/other
 
 has_no_orphans() {
@@ -15,7 +16,7 @@ has_no_orphans() {
 
 mount_first() {
     "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$mnt" \
-        -o "syncfs=no,pid_file=$work/pid,log_file=$work/cluster/mount.log,$1"
+        -o "$own_client,pid_file=$work/pid,log_file=$work/cluster/mount.log"
 }
 
 check() {
@@ -27,14 +28,9 @@ cluster mount "$other" >/dev/null
 mkdir "$other"/{limited,d{0..7}}
 gabion quota set /limited --bytes 1M --files 4 >/dev/null
 gabion trash set / --keep 1d >/dev/null
-mount_first respawn
-check inheritance links quotas programs handover
-umount -i "$mnt"
-wait_until 60 test ! -e "$work/pid" || fail "the client has not ended"
-
-mount_first rw
-check crash
-mount_first rw # it closes the dead mount's session
+mount_first
+check inheritance links quotas programs handover crash
+mount_first # it closes the dead mount's session
 wait_until 120 has_no_orphans || fail "files are left behind, or in the trash: $(gabion status)"
 await_du "$other" /
 check_metadata

@@ -80,7 +80,7 @@ loads+=($! "$pid") # after a failure the mount cannot end otherwise
 sleep 0.5
 pause_processes "$pid"
 kill -CONT "${nodes[@]}"
-wait_until 60 is_logged "session expired" || fail "the session does not expire"
+wait_until 60 is_logged "session is dormant" || fail "the session does not time out"
 rm "$other/during"
 cluster stop "$(leader_of 0)"
 touch "$other/elected"
@@ -91,5 +91,4 @@ loads=("${loads[@]:0:2}")
 echo >"$work/go"
 end_loads
 [ "$(cat "$work/called")" = new ] || fail "the call in flight returned other data"
-must_log "grace period of an expired session ended"
 await_reaping "after the mount has returned"

@@ -10,6 +10,8 @@ import sys
 import time
 from pathlib import Path
 
+import crashes
+
 step, top, client, argument = sys.argv[1], Path(sys.argv[2]), int(sys.argv[3]), sys.argv[4]
 libc = ctypes.CDLL(None, use_errno=True)
 root = os.open(top, os.O_RDONLY)
@@ -37,21 +39,20 @@ def save_and_crash() -> None:
         os.sync()
     else:
         assert syncfs() == 0
-    os.kill(client, signal.SIGKILL)
+    crashes.crash_machine(client)
 
 
 def outage() -> None:
-    """ARGUMENT is the pid of the only node."""
+    """ARGUMENT is the pid of the only node. The journal has the write."""
     file = create("late")
     os.fsync(file)
     os.write(file, b"late")
     os.kill(int(argument), signal.SIGSTOP)
     while "State:\tT" not in Path(f"/proc/{argument}/status").read_text():
         time.sleep(0.01)
-    assert syncfs() == errno.ETIMEDOUT
+    assert syncfs() == 0
+    crashes.kill_processes(client)
     os.kill(int(argument), signal.SIGCONT)
-    assert any(syncfs() == 0 for _ in range(30))
-    os.kill(client, signal.SIGKILL)
 
 
 def loss() -> None:

@@ -12,7 +12,7 @@ source=127.0.0.1:$((port + 1)):/
 other=$work/other
 pid_file=$work/cluster/mounts/${mnt//\//%2F}
 cluster mount "$other" >/dev/null
-echo "$source $mnt gabion _netdev,syncfs,writeback_time=60s,pid_file=$pid_file 0 0" >"$work/fstab"
+echo "$source $mnt gabion $own_client,_netdev,syncfs,writeback_time=60s,pid_file=$pid_file 0 0" >"$work/fstab"
 mount --bind "$work/fstab" /etc/fstab
 mount --mkdir -t tmpfs tmpfs /run/mount # where mount(8) records _netdev
 
@@ -23,10 +23,9 @@ step() {
     python3 "$here/syncfs.py" "$1" "$mnt/$1" "$client" "$2"
 }
 
-# mount_after_crash [ARGUMENT...]
 mount_after_crash() {
     wait_until 60 has_ended "$client" || fail "the client does not end"
-    mount "$mnt" "$@"
+    mount "$mnt"
 }
 
 # The number changes when a loop device loses its file, whoever takes it next.
@@ -41,7 +40,7 @@ mount "$mnt"
 umount "$mnt"
 
 echo "umount runs the helper even if mount(8) has recorded no option"
-mount -t gabion "$source" "$mnt"
+mount -t gabion -o "$own_client" "$source" "$mnt"
 LIBMOUNT_DEBUG=cxt umount "$mnt" 2>&1 | contains "umount.fuse.gabion .*\.\. found" || fail "umount skips the helper"
 if [ ! -e /dev/loop-control ] || ! has_linux 6.18; then
     echo "SKIP: the rest needs loop devices and Linux 6.18"
@@ -64,7 +63,7 @@ mount --bind "$mnt" "$work/bound"
 umount "$work/bound"
 umount "$mnt"
 has_ended "$client" || fail "umount has not waited for the client"
-mount -t gabion -o "syncfs,pid_file=$pid_file" "${source}a/b c" "$mnt"
+mount -t gabion -o "$own_client,syncfs,pid_file=$pid_file" "${source}a/b c" "$mnt"
 [ "$(findmnt -no SOURCE "$mnt")" = "${source}a/b c" ] || fail "findmnt: $(findmnt "$mnt")"
 client=$(cat "$pid_file")
 pause_processes "$client"
@@ -90,10 +89,10 @@ echo "errors"
 step loss "$other/loss"
 umount -l "$mnt"
 wait_until 60 has_ended "$client" || fail "the client does not end"
-mount -o timeout=5s "$mnt"
+mount "$mnt"
 step outage "$(cat "$work/cluster/node1/pid")"
-mount_after_crash -o hard
-[ "$(cat "$mnt/outage/late")" = late ] || fail "syncfs has not saved after the outage"
+mount_after_crash
+[ "$(cat "$mnt/outage/late")" = late ] || fail "syncfs has not saved during the outage"
 
 echo "SIGTERM detaches a busy mount during an outage"
 client=$(cat "$pid_file")
@@ -110,8 +109,7 @@ wait_until 60 has_ended "$client" || fail "the client does not end"
 echo "a killed client that is the last process of its mount namespace"
 unshare --mount mount "$mnt"
 client=$(cat "$pid_file")
-guard=$(pgrep -P "$client")
+guard=$(guard_of "$client")
 kill -9 "$guard"
 wait_until 60 has_ended "$guard"
-kill -9 "$client"
-wait_until 60 has_ended "$client" || fail "the client waits for itself"
+crash_machine "$mnt" || fail "the client or its parent waits for itself"

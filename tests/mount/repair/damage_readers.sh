@@ -30,8 +30,7 @@ reports() {
     wait_healthy "after the scrub"
 }
 
-up_and_mount --nodes 3 --shards 1 --tls --set scrub_period=0
-be_admin
+up_and_mount --nodes 3 --shards 1 --set scrub_period=0
 eval "$(cluster s3)"
 s3 /bucket -X PUT -H 'Content-Length: 0'
 gabion policy /buckets/bucket ec:2+1,zstd,encrypted >/dev/null

@@ -25,8 +25,10 @@ fi
 [ $# -gt 0 ] || set -- --sample 4 --jobs 2
 [ "$1" != all ] || shift
 
+cluster init # only for the identities, which all clusters share
+
 # The clusters use fixed ports on a loopback interface of their own.
-PYTHONPATH=$top/tests XDG_STATE_HOME=$work/state unshare --net \
+PYTHONPATH=$top/tests unshare --net \
     sh -c 'ip link set lo up && exec "$@"' sh "$top/tests/faults/private_mounts.sh" \
     python3 -B -m faults.sweep --build "$build" --work "$work" --seed "$seed" \
     --logs "$build/fault-logs/sweep-$seed" "$@"

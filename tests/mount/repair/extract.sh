@@ -5,6 +5,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 6 8
+mounts_need dir_placement=spread
 # The test looks inodes up in the shards by their stored numbers.
 MOUNT_OPTIONS=legacy_inode_numbers${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 PATH=$build/storaged:$PATH

@@ -3,6 +3,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=3 N_SHARDS=2
+mounts_need dir_placement=spread
 
 # recover NODE OPTION...
 recover() {

@@ -4,6 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=3 N_SHARDS=3
+mounts_need dir_placement=spread
 # The test derives shards from the stored inode numbers.
 MOUNT_OPTIONS=legacy_inode_numbers
 PATH=$build/storaged:$PATH

@@ -59,7 +59,7 @@ mkdir "$mnt/cut"
 dd if=/dev/urandom of="$mnt/cut/file" bs=1M count=2000 status=none 2>/dev/null &
 writer=$!
 wait_until 60 uses_more_than $((before + $(sized 12000 100000))) || fail "nothing is written"
-kill -9 "$(mount_pid)"
+crash_machine "$mnt"
 { kill -9 $writer && wait $writer; } 2>/dev/null || true
 fusermount3 -uz "$mnt"
 wait_until 120 has_cleaned_up "$orphans" || fail "orphans stay: $(gabion scrub)"

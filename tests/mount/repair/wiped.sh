@@ -4,6 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 2
+mounts_need dir_placement=spread
 
 shards_of() {
     (cd "$work/cluster/node$1/data/meta" 2>/dev/null && ls shard-*.db 2>/dev/null) || true

@@ -27,9 +27,8 @@ sign_authority() {
     mv "$work/new.pem" "$authority"
 }
 
-start_cluster --tls
+start_cluster
 cp "$work/cluster/cluster.conf" "$identities" # a join checks it
-be_admin
 wait_healthy "at the start"
 
 echo "all nodes have expired, including the one with the authority"

@@ -4,13 +4,13 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 1 2
+mounts_need dir_placement=spread
 
 ann=$work/mnt-ann
 web=$work/mnt-web
 mkdir "$ann" "$web"
 
-start_cluster --tls
-be_admin
+start_cluster
 cluster mount "$mnt" >/dev/null
 mkdir "$mnt/home" "$mnt/old"
 head -c 100000 /dev/urandom >"$mnt/secret"
@@ -79,6 +79,33 @@ if ln "$mnt/secret" "$mnt/home/ann/secret" 2>/dev/null; then
     fail "a file was linked into what is a client's"
 fi
 
+# Nothing that it stores gives a privilege elsewhere, also if the op crosses shards.
+tools=$mnt/home/ann/tools
+mkdir -p "$tools"/{1..4}
+for name in written removed moved{1..4} linked{1..4}; do
+    install -m 6755 /bin/true "$tools/$name"
+    setfattr -n security.capability -v 0x0100000280000000000000000000000000000000 "$tools/$name"
+done
+mknod -m 600 "$tools/null" c 1 3
+install -m 6755 /bin/true "$ann/tools/new"
+[ "$(stat -c %a "$ann/tools/new")" = 755 ] || fail "a confined mount shows bits that are not stored"
+echo >>"$ann/tools/written"
+for i in {1..4}; do
+    mv "$ann/tools/moved$i" "$ann/tools/$i"
+    ln "$ann/tools/linked$i" "$ann/tools/$i"
+done
+[ -z "$(find "$ann/tools"/{1..4} -type f -perm /6000)" ] || fail "a confined mount shows bits that a move has cleared"
+chmod 2755 "$ann/tools/1"
+expect_error "Operation not permitted" mknod "$ann/tools/zero" c 1 5
+expect_error "Operation not permitted" chmod 666 "$ann/tools/null"
+expect_error "Operation not permitted" ln "$ann/tools/null" "$ann/tools/1"
+expect_privileged() { # NAMES
+    local found
+    found=$(cd "$tools" && { find . -perm /6000 -printf '%P\n'; getfattr -R -m capability . | sed -n 's/^# file: //p'; } | sort -u | xargs)
+    [ "$found" = "$1" ] || fail "these have privileges: $found"
+}
+expect_privileged "1 removed"
+
 # Encrypted files, by the key of the directory alone.
 mkdir "$ann/hidden"
 "$build/ctl/gabion" policy "$ann/hidden" default,encrypted
@@ -86,6 +113,68 @@ cp "$work/file" "$helpers/lib.sh" "$ann/hidden"
 sync "$ann/hidden"/*
 cmp "$work/file" "$mnt/home/ann/hidden/file"
 cmp "$helpers/lib.sh" "$mnt/home/ann/hidden/lib.sh"
+
+# With only its mount, it sees the usage, quotas, trash and snapshots of its directory.
+own() {
+    (cd "$ann" && env -u GABION_IDENTITY "$build/ctl/gabion" "$@")
+}
+mkdir -p "$ann/a/old/deep" "$mnt/home/outside"
+echo first | tee "$ann/a/old/deep/file" "$mnt/home/outside/file" >"$ann/a/single"
+gabion trash set /home --keep 1d >/dev/null &
+rules=("$!")
+for quota in /home/ann/a /home/outside /home "--user 77"; do
+    # shellcheck disable=SC2086 # several arguments
+    gabion quota set $quota --bytes 1T >/dev/null &
+    rules+=("$!")
+done
+for rule in "${rules[@]}"; do wait "$rule"; done
+gabion trash set /home/ann/hidden --keep 2d >/dev/null
+gabion snapshot create /home above >/dev/null
+gabion snapshot create /home/ann/a inside >/dev/null
+gabion snapshot create /home/outside foreign >/dev/null
+rm -r "$mnt/home/outside/file" "$ann/a/old"
+# last_words ARGUMENT...: of each line below the heading
+last_words() {
+    own "$@" | awk 'NR > 1 { print $NF }' | sort | xargs
+}
+expect_words() {
+    [ "$(last_words "${@:2}")" = "$1" ] || fail "gabion ${*:2} shows: $(own "${@:2}" 2>&1)"
+}
+expect_words "/home/ann/a/old /home/ann/a/old/deep /home/ann/a/old/deep/file" trash list
+expect_words /home/ann/a/old/deep/file trash list a/old/deep/file
+[ "$(own trash list --rules | xargs)" = "2d /home/ann/hidden" ] || fail "rules: $(own trash list --rules)"
+expect_words /home/ann du
+expect_words /home/ann/a du a
+expect_words /home/ann/a quota list
+expect_words "/home/ann/a@inside /home/ann@above" snapshot list
+! own df --json | contains 'outside\|/old\|/srv' || fail "gabion df shows other directories: $(own df --json)"
+own trash restore a/old >/dev/null
+rm "$ann/a/single"
+own trash restore "$ann/a/single" --to a/b/single >/dev/null
+own snapshot restore a/old@above from-above >/dev/null
+own snapshot restore "$ann/a/single@inside" a/from-inside >/dev/null
+[ "$(cat "$ann"/{a/old/deep/file,a/b/single,from-above/deep/file,a/from-inside} | xargs)" = "first first first first" ] ||
+    fail "a confined client has restored other data"
+rm "$ann/a/from-inside" "$tools/removed"
+sync "$tools"
+own trash restore tools/removed >/dev/null
+own snapshot restore tools/removed@above tools/restored >/dev/null
+[ -f "$tools/removed" ] && [ -f "$tools/restored" ] || fail "the programs have not returned"
+expect_privileged 1
+for command in "du /home" "quota list /home" "trash list /home/outside" "snapshot list /home/outside" \
+    "trash restore /home/outside/file" "snapshot restore /home/outside@foreign x" "snapshot restore a@inside /home/x"; do
+    # shellcheck disable=SC2086 # several arguments
+    expect_error "confined to /home/ann" own $command
+done
+for command in "quota set a --bytes 2T" "quota remove a" "trash set a --keep 3d" "trash set hidden --off --yes" \
+    "trash empty a" "snapshot delete a@inside" "snapshot rollback a@inside"; do
+    # shellcheck disable=SC2086 # several arguments
+    expect_error administrator own $command
+done
+gabion trash list /home | contains outside/file && own trash list a | contains from-inside || fail "the trash has lost entries"
+add_client all
+GABION_IDENTITY=$work/all.pem gabion trash restore /home/outside/file >/dev/null
+GABION_IDENTITY=$work/all.pem gabion quota list | contains "user 77" || fail "an unconfined client sees no quotas"
 
 # Who may only read does that.
 mount_as web /home/ann/a "$web"

@@ -10,11 +10,10 @@ short_form_cluster 6 1
 MOUNT_OPTIONS=legacy_inode_numbers${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 PATH=$build/storaged:$PATH
 
-keys=$work/data.key
+keys=$identities/data.key
 new_key() {
     echo "$1 $(openssl rand -hex 32)"
 }
-(umask 077 && new_key 1 >"$keys")
 
 policy() {
     "$build/ctl/gabion" policy "$@"
@@ -53,7 +52,7 @@ verify_files() {
     done
 }
 
-up_and_mount --set "rewrite_after=$(sized 2 5)" --set-node "keys=$keys"
+up_and_mount --set "rewrite_after=$(sized 2 5)"
 mkdir "$mnt"/{plain,secret,later}
 
 echo "what is plain is found"
@@ -120,6 +119,36 @@ wait_until 100 is_stored "inline 4+2" "$mnt"/later/f* || fail "the files are sti
 remount
 verify_files later "$mnt/later" "decrypted"
 rm -r "$mnt/later"
+
+echo "nothing enters as plaintext, and only a request decrypts"
+mkdir -p "$mnt/plain/folder" "$mnt/secret/entered"
+touch "$mnt"/plain/{file,folder/file} "$mnt/secret/entered/own"
+python3 - "$mnt/plain" "$mnt/secret/entered" <<'PY'
+import ctypes, errno, os, sys
+plain, secret = (os.open(path, os.O_RDONLY) for path in sys.argv[1:])
+libc = ctypes.CDLL(None, use_errno=True)
+draft = os.open(sys.argv[1], os.O_TMPFILE | os.O_WRONLY)
+def error(result):
+    return ctypes.get_errno() if result != 0 else 0
+EXCHANGE, FOLLOW = 2, 0x400
+assert error(libc.renameat(plain, b"file", secret, b"own")) == errno.EXDEV
+assert error(libc.renameat(plain, b"folder", secret, b"new")) == errno.EXDEV
+assert error(libc.renameat2(secret, b"own", plain, b"file", EXCHANGE)) == errno.EXDEV
+assert error(libc.linkat(plain, b"file", secret, b"new", 0)) == errno.EXDEV
+assert error(libc.linkat(plain, b"/proc/self/fd/%d" % draft, secret, b"new", FOLLOW)) == errno.EXDEV
+os.symlink("file", "link", dir_fd=plain)
+assert error(libc.renameat(plain, b"link", secret, b"link")) == 0
+assert error(libc.renameat(secret, b"own", plain, b"own")) == 0
+assert error(libc.linkat(plain, b"own", secret, b"linked", 0)) == 0
+assert error(libc.renameat(plain, b"own", secret, b"own")) == 0
+PY
+mv "$mnt"/plain/{file,folder} "$mnt/secret/entered"
+setfattr -n gabion.policy -v default "$mnt/secret/entered/file"
+setfattr -x gabion.policy "$mnt/secret/entered/own"
+for name in file folder/file own; do
+    [ "$(policy "$mnt/secret/entered/$name")" = ec:4+2,encrypted ] || fail "$name is not encrypted"
+done
+rm -r "$mnt/secret/entered"
 
 echo "another key"
 new_key 2 >>"$keys"

@@ -9,8 +9,7 @@ pc=$work/mnt-pc
 nowhere=$work/mnt-none
 mkdir "$pc" "$nowhere"
 
-start_cluster --nodes 4 --tls
-be_admin
+start_cluster --nodes 4
 add_client laptop
 add_client pc
 must_log 'audit act=/gabion.Cluster/ChangeClient who=admin/root from=ipv4:127.0.0.1:'
@@ -30,7 +29,7 @@ cp "$work/file" "$mnt/file"
 sync "$mnt/file"
 cmp "$work/file" "$pc/file"
 
-# A client may not read quotas and trash rules, but can send the files.
+# A client may not list the S3 users, so it sends only the files.
 gabion snapshot create / sent >/dev/null
 gabion send /@sent --identity "$work/pc.pem" 2>"$work/said" >"$work/stream" || fail "send: $(cat "$work/said")"
 grep -q "are not sent" "$work/said" || fail "no warning: $(cat "$work/said")"

@@ -23,8 +23,7 @@ is_later_than() {
     [ "$(leadership term)" -gt "$1" ]
 }
 
-start_cluster --nodes 4 --tls
-be_admin
+start_cluster --nodes 4
 add_client laptop
 cluster mount "$mnt" "identity=$work/laptop.pem" >/dev/null
 expect_error "does not accept join requests" join "$(make_token)" # nobody has the authority
@@ -105,6 +104,5 @@ cluster stop 2 # all connect anew
 cluster start 2
 cp "$work/laptop.pem" "$mnt/still-here"
 [ ! -e "$work/load.write" ] || fail "$(cat "$work/load.write")"
-[ "$(gabion status --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["warnings"])')" = "[]" ] ||
-    fail "warnings: $(gabion status)"
+await_status 'not warnings'
 echo "machines join once, and certificates are replaced unnoticed"

@@ -4,8 +4,9 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=3 N_SHARDS=2
+mounts_need dir_placement=spread
 PATH=$build/storaged:$PATH # for gabion restore
-MOUNT_OPTIONS=timeout=120s,legacy_inode_numbers
+MOUNT_OPTIONS=legacy_inode_numbers
 bucket=$mnt/buckets/locked
 
 # put PATH FILE [CURL-OPTION...]
@@ -40,8 +41,7 @@ is_packed() {
     python3 "$helpers/inventory.py" coding "$work/cluster" "$(stat -c %i "$1")" | contains +
 }
 
-up_and_mount --tls --set rewrite_after=2
-be_admin
+up_and_mount --set rewrite_after=2
 wait_healthy "at the start"
 eval "$(cluster s3)"
 mkdir "$work/expected"

@@ -23,7 +23,7 @@ as() {
 
 # mount_as NAME DIRECTORY MOUNTPOINT
 mount_as() {
-    as "$1" "$build/fusefs/gabion-fusefs" "10.77.0.1:$2" "$3" -o "identity=$work/$1.pem,timeout=10s,legacy_inode_numbers"
+    as "$1" "$build/fusefs/gabion-fusefs" "10.77.0.1:$2" "$3" -o "identity=$work/$1.pem,nosharecache,legacy_inode_numbers"
 }
 
 n_logged() {

@@ -4,6 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 3
+mounts_need dir_placement=spread
 
 # listed DIR EXPRESSION: its value, in Python, for each snapshot `s`
 listed() {
@@ -32,8 +33,7 @@ write() {
     head -c "$2" /dev/urandom | dd of="$mnt/$1" bs=1M conv=fsync status=none
 }
 
-be_admin
-up_and_mount --tls
+up_and_mount
 mkdir "$mnt/a" "$mnt/b"
 touch "$mnt/file"
 
@@ -107,7 +107,7 @@ add_client ann --path /ann --owner 0
 gabion snapshot create /ann own
 gabion snapshot create /b foreign
 GABION_IDENTITY=$work/ann.pem expect_listed / 's["name"]' "locked own"
-GABION_IDENTITY=$work/ann.pem expect_error "only administrators" gabion snapshot create / x
+GABION_IDENTITY=$work/ann.pem expect_error "only administrators" gabion snapshot create /ann x
 
 echo "a schedule deletes only its own snapshots, and is missed while its directory is gone"
 mkdir "$mnt/c"

@@ -4,6 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 4
+mounts_need dir_placement=spread
 other=$work/other
 
 up_and_mount

@@ -3,8 +3,8 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 3
+mounts_need dir_placement=spread
 data=$mnt/data
-export XDG_STATE_HOME=$work/state # for the sessions of killed commands
 
 # must_equal DIR WHAT
 must_equal() {
@@ -24,6 +24,7 @@ python3 -c 'import os, sys
 fd = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
 for i in range(1500): os.pwrite(fd, os.urandom(100), i * 8192)' "$data/scattered"
 fingerprint "$data" >"$work/before"
+sync "$data" # a snapshot waits only 5 s for a flush
 gabion snapshot create "$data" one >/dev/null
 
 echo "diff"
@@ -192,6 +193,7 @@ touch "$mnt/linked/file"
 python3 -c 'import os, sys
 for i in range(4100): os.link(sys.argv[1] + "/file", f"{sys.argv[1]}/{i}")' "$mnt/linked"
 ln "$mnt/linked/file" "$mnt/linked/sub/name"
+sync "$mnt/linked"
 gabion snapshot create /linked one >/dev/null
 echo text >"$mnt/linked/file"
 [ "$(gabion snapshot diff /linked/sub@one)" = $'M\t/linked/sub/name' ] || fail "the diff misses a hard link"

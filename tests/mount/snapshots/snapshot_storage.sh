@@ -4,10 +4,10 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 2
+mounts_need dir_placement=spread
 PATH=$build/storaged:$PATH # for what gabion hands over to it
 tree=$mnt/tree
 declare -A expected=()
-(umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
 
 # change NAME: overwrite, rename and link some files, then take the snapshot
 change() {
@@ -34,6 +34,7 @@ check_all() {
     for name in "${!expected[@]}"; do
         [ "$(fingerprint "$tree/.snapshots/$name")" = "${expected[$name]}" ] || fail "$1: snapshot $name has changed"
     done
+    wait_healthy "$1" # a write may have skipped a slow node
     gabion fsck >"$work/fsck" || fail "$1: fsck: $(cat "$work/fsck")"
 }
 
@@ -41,7 +42,7 @@ has_none() {
     [ "$(python3 "$helpers/inventory.py" count "$work/cluster" "$1")" = 0 ]
 }
 
-up_and_mount --set rewrite_after=never --set-node "keys=$work/data.key"
+up_and_mount --set rewrite_after=never
 wait_healthy "at the start"
 mkdir -p "$tree/plain" "$tree/secret"
 "$build/ctl/gabion" policy "$tree/secret" ec:2+1,encrypted
@@ -62,7 +63,6 @@ gabion shards grow $((N_SHARDS + 1)) --no-wait >/dev/null
 delete two
 delete three
 gabion shards wait >/dev/null
-wait_healthy "after the growth"
 remount
 check_all "after the growth"
 
@@ -70,11 +70,11 @@ echo "extract and restore"
 gabion backup "$work/backup" >/dev/null
 cluster umount "$mnt"
 cluster down
-"$build/ctl/gabion" extract --to "$work/out" --snapshot /tree@one --keys "$work/data.key" \
+"$build/ctl/gabion" extract --to "$work/out" --snapshot /tree@one --keys "$identities/data.key" \
     "$work"/cluster/node*/data >"$work/said" 2>&1 || fail "not extracted: $(cat "$work/said")"
 [ "$(fingerprint "$work/out")" = "${expected[one]}" ] || fail "the extracted snapshot differs"
 # Without blocks the large files are lost, so extract fails.
-"$build/ctl/gabion" extract --to "$work/small" --snapshot /tree@one --keys "$work/data.key" \
+"$build/ctl/gabion" extract --to "$work/small" --snapshot /tree@one --keys "$identities/data.key" \
     "$work/backup" >"$work/said" 2>&1 || true
 for file in "$work"/out/*/small-*; do
     cmp "$file" "$work/small/${file#"$work/out/"}" || fail "the backup lacks a small file of a snapshot"

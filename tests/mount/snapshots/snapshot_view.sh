@@ -3,6 +3,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 3
+mounts_need dir_placement=spread
 home=$mnt/home
 old=$home/.snapshots/one
 nobody=(setpriv --reuid=nobody --regid=nogroup --clear-groups --)
@@ -16,8 +17,7 @@ numbers() {
     find "$1" -printf '%P %i\n' | LC_ALL=C sort
 }
 
-up_and_mount --tls
-be_admin
+up_and_mount
 mkdir -p "$home"/{a/deep,b,many,real/.snapshots} "$mnt/elsewhere"
 add_client ann --path /home/ann
 echo mine >"$home/ann/file"
@@ -35,6 +35,7 @@ setfattr -n trusted.hidden -v 1 "$home/granted"
 is_missing "$home/.snapshots" || fail ".snapshots exists without a snapshot"
 fingerprint "$home" >"$work/before"
 numbers "$home" >"$work/numbers"
+sync "$home" # a snapshot waits only 5 s for a flush
 gabion snapshot create "$home" one >/dev/null
 rm -r "$home"/{b,many}
 echo new >"$home/a/large"
@@ -131,6 +132,7 @@ mv "$mnt/moved" "$home"
 numbers "$work/frozen" | diff "$work/numbers" - || fail "a mounted snapshot has other inode numbers"
 cmp "$work/frozen/a/large" "$old/a/large" && df "$work/frozen" "$old" >/dev/null || fail "cannot use a mounted snapshot"
 expect_error "Read-only file system" touch "$work/frozen/new"
+findmnt -no VFS-OPTIONS "$work/frozen" | contains nosuid,nodev || fail "a mounted snapshot gives privileges"
 
 echo "deletion"
 is_held() {

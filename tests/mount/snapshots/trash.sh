@@ -4,6 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=3 N_SHARDS=2
+mounts_need dir_placement=spread
 home=$mnt/top/home
 
 # listed KEY ARGUMENT...: that member of each entry

@@ -19,7 +19,7 @@ leave_free() {
     done
 }
 
-cluster init --tls
+cluster init
 for id in $(node_ids); do
     mkdir "$work/small$id"
     mount -t tmpfs -o size=120m gabion-test "$work/small$id"
@@ -28,7 +28,6 @@ for id in $(node_ids); do
     echo "reserve = 64M" >>"$work/cluster/node$id/storaged.conf"
 done
 cluster up >/dev/null
-be_admin
 gabion trash set / --keep 1d
 cluster mount "$mnt" >/dev/null
 

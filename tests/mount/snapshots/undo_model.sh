@@ -7,12 +7,12 @@
 # shellcheck source=tests/mount/second_cluster.sh
 . "$helpers/second_cluster.sh"
 [ "$(id -u)" -eq 0 ] || exit 77 # needs small filesystems
+mounts_need dir_placement=spread
 
-# start_site CLUSTER MOUNTPOINT: with its own key, and a filesystem for each node
+# start_site CLUSTER MOUNTPOINT: with a filesystem for each node
 start_site() {
     local id
-    (umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/$1.key")
-    "$1" init --nodes 3 --shards 2 --set-node "keys=$work/$1.key,reserve=64M"
+    "$1" init --nodes 3 --shards 2 --set-node reserve=64M
     for id in 1 2 3; do
         mount --mkdir -t tmpfs -o size=400m gabion-test "$work/$1/disk$id"
         mv "$work/$1/node$id/data" "$work/$1/disk$id"
@@ -27,6 +27,7 @@ start_site() {
 
 start_site cluster "$mnt"
 start_site cluster2 "$mnt2"
+admit_mirrors
 PYTHONPATH=$top/tests python3 -m undo.model "$build" "$work" "$port" "$seed" "${@:2}"
 check_metadata
 gabion2 fsck --metadata >"$work/fsck" || fail "fsck of the second site: $(cat "$work/fsck")"

@@ -4,6 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=1 N_SHARDS=2
+mounts_need dir_placement=spread
 PATH=$build/storaged:$PATH # for what gabion hands over to it
 
 churn() {
@@ -46,8 +47,7 @@ is_gone() {
     [[ $("${trespass[@]}" layout "$1" 2>&1) == *"No such file"* ]]
 }
 
-up_and_mount --tls
-be_admin
+up_and_mount
 trespass=("$build/tests/cluster/trespass" "127.0.0.1:$((port + 1))")
 mkdir "$work/other" "$mnt/top"
 add_client former --path /former

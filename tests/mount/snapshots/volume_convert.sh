@@ -3,9 +3,9 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 3
+mounts_need dir_placement=spread
 
-be_admin
-up_and_mount --tls
+up_and_mount
 home=$mnt/top/home
 mkdir -p "$home"/{a/deep,b,leaves} "$mnt"/busy/{1..4}
 gabion trash set /top/home --keep 1h &

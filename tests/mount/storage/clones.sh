@@ -9,8 +9,7 @@ short_form_cluster 3 4
 MOUNT_OPTIONS=legacy_inode_numbers
 PATH=$build/storaged:$PATH
 
-keys=$work/data.key
-(umask 077 && echo "1 $(openssl rand -hex 32)" >"$keys")
+keys=$identities/data.key
 
 shard_of() {
     echo $((($(stat -c %i "$1") >> 53) * N_SHARDS / 1024))
@@ -43,8 +42,8 @@ copy() {
     sync "$mnt/$2/plain" "$mnt/$2/secret/file"
 }
 
-start_cluster --set-node "keys=$keys"
-cluster mount "$mnt" "$MOUNT_OPTIONS" >/dev/null
+start_cluster
+cluster mount "$mnt" "$MOUNT_OPTIONS,dir_placement=spread" >/dev/null
 dirs=()
 for i in $(seq 100); do
     mkdir "$mnt/d$i"
@@ -54,7 +53,6 @@ done
 dirs=("${dirs[@]}")
 [ ${#dirs[@]} -eq 3 ] || fail "100 directories are in ${#dirs[@]} shards"
 a=${dirs[0]} b=${dirs[1]} c=${dirs[2]}
-MOUNT_OPTIONS+=,dir_placement=auto
 remount
 for dir in "${dirs[@]}"; do
     mkdir "$mnt/$dir/secret"

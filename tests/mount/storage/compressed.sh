@@ -80,8 +80,7 @@ head -c 1500000 /dev/urandom >"$work/source/random"
 head -c 30000 "$work/source/text" >"$work/source/short"
 head -c 200000 "$work/source/text" | split -b 4000 - "$work/small/"
 change_files "$work/expected"
-(umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
-up_and_mount --set rewrite_after=2 --set-node "keys=$work/data.key"
+up_and_mount --set rewrite_after=2
 mkdir "$mnt"/{zstd,secret,later}
 
 echo "written, overwritten, truncated, cloned"
@@ -126,7 +125,7 @@ verify "two nodes killed"
 
 echo "from the backup and the disks of four nodes"
 cluster down
-"$build/ctl/gabion" extract --to "$work/out" --keys "$work/data.key" "$work/backup" "$work"/cluster/node[1236]/data \
+"$build/ctl/gabion" extract --to "$work/out" --keys "$identities/data.key" "$work/backup" "$work"/cluster/node[1236]/data \
     >"$work/said" 2>&1 || fail "not extracted: $(tail "$work/said")"
 for dir in zstd secret; do
     diff -r "$work/expected" "$work/out/$dir" || fail "the extracted files in $dir are wrong"

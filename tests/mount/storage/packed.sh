@@ -12,8 +12,7 @@ MOUNT_OPTIONS=metrics=127.0.0.1:$own
 n_dirs=$(sized 4 40)
 n_files=100
 copy=$work/copy
-keys=$work/data.key
-(umask 077 && echo "1 $(openssl rand -hex 32)" >"$keys")
+keys=$identities/data.key
 
 # make_tree DIRECTORY WORD: files of 5 to 15 KiB in which the word can be found
 make_tree() {
@@ -61,7 +60,7 @@ attributes() {
 
 make_tree "$copy/plain" plain
 make_tree "$copy/secret" secret
-up_and_mount --set rewrite_after=never --set-node "keys=$keys"
+up_and_mount --set rewrite_after=never
 wait_until 120 is_migrated || fail "a shard is not migrated"
 mkdir -p "$mnt/tree/secret"
 "$build/ctl/gabion" policy "$mnt/tree/secret" ec:2+1,encrypted
@@ -100,6 +99,7 @@ wait_until 180 has_none orphan || fail "the deleted files are not freed"
 wait_until 180 has_none "object WHERE size > 2 * live AND size - live >= 65536" || fail "sparse packs stay"
 has_none "extent WHERE session BETWEEN 1 AND 1000 AND length < 100" || fail "a write to a packed file is not inline"
 expect_same "$mnt/tree" "after the packs were rewritten"
+wait_healthy "after the packs were rewritten"
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 
 echo "backup"

@@ -61,6 +61,7 @@ for dir in "${!policies[@]}"; do
 done
 expect_coding "4+2 4+2 1+2 1+2 2+1 2+1" \
     "$mnt"/{usual,copies,narrow}/{files/f16385,"a/b/c/d/files/f$large"}
+wait_healthy "after the writes" # they may have skipped a slow node
 [ "$(losable)" -eq 1 ] || fail "status says that $(losable) nodes may be lost, although files have ec:2+1"
 
 echo "refused"
@@ -80,6 +81,7 @@ sync "$mnt/narrow/copy"
 expect_policy ec:2+1 "$mnt/narrow/copy"
 cp "$mnt/narrow/files/f1048577" "$mnt/usual/copy"
 mv "$mnt/usual/copy" "$mnt/copies/moved"
+sync "$mnt/copies/moved"
 expect_policy ec:4+2 "$mnt/copies/moved"
 expect_coding "2+1 4+2" "$mnt/narrow/copy" "$mnt/copies/moved"
 remount

@@ -4,7 +4,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 3
-MOUNT_OPTIONS=timeout=120s,identity=$identities/admin.pem
+mounts_need dir_placement=spread
 race_limit=$(($(sized 32 256) << 20))
 
 # shows CONDITION ARGUMENT...: in Python, of the JSON result `r` of gabion
@@ -25,8 +25,7 @@ expect_s3() {
     [[ $response == *"$1"* ]] || fail "$2 $3 lacks '$1': $response"
 }
 
-be_admin
-up_and_mount --tls
+up_and_mount
 wait_healthy "at the start"
 eval "$(cluster s3)"
 mkdir "$mnt"/{bytes,mapped,copies,files,race,tenants,gone,links,nameless,xattrs}
@@ -54,6 +53,19 @@ expect_error "has no quota" gabion quota remove /
 
 echo "system calls"
 python3 "$here/quotas.py" calls "$mnt"
+
+echo "df shows the caller's quota if it is the tightest"
+# df_as USER GROUP DIRECTORY FIELD
+df_as() {
+    (cd "$3" && setpriv --reuid="$1" --regid="$2" --clear-groups df -B1 --output="$4" . | tail -1 | xargs)
+}
+[ "$(df_as 4001 1 "$mnt" size) $(df_as 4001 1 "$mnt/files" size)" = "1048576 1048576" ] || fail "df ignores a user's quota"
+[ "$(df_as 1 4002 "$mnt" itotal)" = 2 ] || fail "df ignores a group's quota"
+[ "$(df_as 1 1 "$mnt/files" size)" = $((1 << 30)) ] || fail "df shows the quota of another user"
+gabion quota set --user 4003 --bytes 1000T >/dev/null
+[ "$(df_as 4003 1 "$mnt/files" size)" = $((1 << 30)) ] && [ "$(df_as 4003 1 "$mnt" size)" -lt $((1000 << 40)) ] ||
+    fail "df shows a user's quota that is not the tightest"
+gabion quota remove --user 4003
 
 echo "restored copies"
 gabion snapshot create / copied >/dev/null
@@ -89,7 +101,7 @@ expect_s3 CompleteMultipartUploadResult POST "/bucket/parts?uploadId=$upload" "$
 
 echo "eight mounts"
 for i in {2..8}; do
-    cluster mount "$work/m$i" "$MOUNT_OPTIONS" >/dev/null
+    cluster mount "$work/m$i" >/dev/null
 done
 python3 "$here/quotas.py" nameless {"$mnt","$work/m2"}/nameless
 python3 "$here/quotas.py" race "$race_limit" {"$mnt","$work"/m{2..8}}/race

@@ -35,6 +35,7 @@ for ((i = 0; i < large_mib * 1024 / 100; i++)); do
     cp "$work/small" "$mnt/files/small$i"
 done
 sync "$mnt"
+wait_healthy "after the writes" # they may have skipped a slow node
 grown=$(($(stored) - before))
 echo "$grown MiB on the disks"
 [ $grown -ge $((mib * 3 / 2 * 98 / 100)) ] || fail "less than 4+2 is stored"

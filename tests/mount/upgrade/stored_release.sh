@@ -13,6 +13,7 @@ level=$(level_of "$release")
 [ -n "$level" ] || fail "tests/releases/list has no release $release"
 archive=$top/tests/releases/$release.tar.xz
 N_SHARDS=2
+without_tls # the stored clusters have none, so that no certificate in an archive can expire
 
 # The stored cluster map has these ports, which no other test chooses.
 port=12704

@@ -112,8 +112,7 @@ superblock_formats() {
     sed -sn '1s/^format = //p' "$work"/cluster/node*/data/superblock | sort -u | xargs
 }
 
-(umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
-with "$old" up --shards "$N_SHARDS" --set-node "keys=$work/data.key"
+with "$old" up --shards "$N_SHARDS"
 level=$(old_level)
 [ "$level" -eq 0 ] || wait_until 120 shards_have_level "$level" || fail "the old feature level does not rise"
 old_format=$(superblock_formats)
@@ -123,7 +122,7 @@ old_segments=("$work"/cluster/node5/data/blocks/segments/*.seg)
 [ "$level" -lt 3 ] || build=$old gabion snapshot create /kept old
 mkdir -p "$work/journal" "$mnt/load/shared"
 # A new mount works beside the old one, at first with old nodes alone.
-cluster mount "$work/new" >/dev/null
+cluster mount "$work/new" dir_placement=spread >/dev/null
 python3 "$helpers/failover_load.py" "$work/new/load" new "$work/journal/new" "$seed" 2>"$work/load.new" &
 loads+=($!)
 for kind in small bulk; do # bulk: files that are stored in blocks
@@ -211,5 +210,5 @@ if [ "$level" -lt 5 ]; then
     expect_error "first upgrade 1 of the mounts" gabion policy /kept copies:3 --cold ec:2+2
     with "$old" umount "$work/new"
     wait_until 60 gabion policy /kept copies:3 --cold ec:2+2 || fail "tiers are still refused"
-    expect_error "upgrade" "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 3)):/" "$work/new"
+    expect_error "upgrade" "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 3)):/" "$work/new" -o "identity=$GABION_IDENTITY"
 fi

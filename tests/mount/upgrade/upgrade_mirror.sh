@@ -16,9 +16,10 @@ with "$old" up --nodes 1 --shards 1
 up_and_mount2 --nodes 1 --shards 1
 wait_until 120 shards_have_level 3 || fail "the old feature level does not rise"
 cluster mount "$mnt" >/dev/null
+admit_mirrors
 mkdir "$mnt/home" "$mnt2/home"
 "$build/ctl/gabion" policy "$mnt/home" default,zstd
 sync "$mnt" "$mnt2"
-gabion mirror add "127.0.0.1:$((port + 17)):/home" /home
+add_mirror "127.0.0.1:$((port + 17)):/home" /home
 wait_until 60 refuses_writes || fail "the mirror is writable"
 "$build/ctl/gabion" policy "$mnt/home" | contains zstd || fail "the mirror has lost its policy"

@@ -4,6 +4,10 @@ set -u
 here=$(dirname "$0")
 status=0
 while read -a arguments; do # a backslash continues a line
+    if [ "${arguments[0]}" = long ]; then
+        [ -n "${GABION_TEST_LONG:-}" ] || continue
+        arguments=("${arguments[@]:1}")
+    fi
     pinned=(--set=run.tolerant=0 --set=fault.requests=0 --set=run.classes=0 --set=audit.trials=0
         --set=admin.slow_repair=0 --set=fault.distance=0)
     [ "${arguments[0]}" != unpinned ] || pinned=() arguments=("${arguments[@]:1}")

@@ -95,7 +95,7 @@ START_TEST(a_change_follows_the_appends_under_a_lease_of_locks)
 END_TEST
 
 /* The shard grants the first lock, which the writer then retains. */
-START_TEST(a_truncation_follows_the_append_that_holds_the_lock)
+static void begin_in_mid_append(void)
 {
     const struct fs_io io = { .size = 3,
                               .is_append = true,
@@ -103,8 +103,35 @@ START_TEST(a_truncation_follows_the_append_that_holds_the_lock)
 
     begin();
     OK(fs_write_io(CALLER(writer), ours, &io, "abc"));
-    fs_append_start_timeout(ours);
+}
+
+START_TEST(a_truncation_follows_the_append_that_holds_the_lock)
+{
+    begin_in_mid_append();
+    ck_assert(fs_append_begin_reply(ours));
+    fs_append_end_reply(ours->client->appends);
     truncate_to(0);
+    end("!");
+}
+END_TEST
+
+static void *empty_file(void *context)
+{
+    truncate_to(0);
+    return context;
+}
+
+START_TEST(a_slow_reply_splits_no_append)
+{
+    pthread_t thread;
+
+    begin_in_mid_append();
+    ck_assert(fs_append_begin_reply(ours));
+    OK(pthread_create(&thread, NULL, empty_file, NULL));
+    pair_wait_s(4);
+    fs_append_end_reply(ours->client->appends);
+    OK(fs_append(CALLER(writer), ours, "def", 3));
+    OK(pthread_join(thread, NULL));
     end("!");
 }
 END_TEST
@@ -119,13 +146,9 @@ static void *continue_append(void *context)
 /* The append needs the range lease of the mount that waits for its lock. */
 START_TEST(a_cut_with_buffered_writes_lets_the_append_finish)
 {
-    const struct fs_io io = { .size = 3,
-                              .is_append = true,
-                              .may_continue = true };
     pthread_t thread;
 
-    begin();
-    OK(fs_write_io(CALLER(writer), ours, &io, "abc"));
+    begin_in_mid_append();
     OK(fs_write(CALLER(other), theirs, 0, "X", 1));
     ck_assert(file_store_has_buffered(pair_client(other)->files, ino));
     OK(pthread_create(&thread, NULL, continue_append, NULL));
@@ -160,6 +183,7 @@ int main(void)
     tcase_add_loop_test(tcase,
                         a_change_follows_the_appends_under_a_lease_of_locks, 0,
                         sizeof changes / sizeof changes[0]);
+    tcase_add_test(tcase, a_slow_reply_splits_no_append);
     tcase_add_test(tcase, a_truncation_follows_the_append_that_holds_the_lock);
     tcase_add_loop_test(
         tcase, a_truncation_does_not_wait_for_the_lock_of_a_program, 0, 2);

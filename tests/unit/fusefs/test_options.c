@@ -103,8 +103,8 @@ START_TEST(defaults_are_as_documented)
     ck_assert_int_eq(options.client.negative_ms, 0);
     ck_assert_uint_eq(options.client.cache_size, 256u << 20);
     ck_assert_int_eq(options.log_level, LOG_INFO);
-    ck_assert(!options.client.hard && !options.foreground &&
-              !options.client.read_only);
+    ck_assert(options.client.hard && !options.names_hard &&
+              !options.foreground && !options.client.read_only);
     ck_assert(!options.client.sync_data && !options.fake);
     ck_assert_int_eq(options.allow_other, geteuid() == 0);
     ck_assert_str_eq(options.mount_flags, "");
@@ -163,7 +163,34 @@ START_TEST(retry_is_in_minutes_unless_it_has_a_unit)
                    retries[_i].list);
     ck_assert_int_eq(parse(line, &options, &msg), 0);
     ck_assert_int_eq(options.retry_ms, retries[_i].retry_ms);
-    ck_assert(!options.client.hard);
+    ck_assert(!options.names_hard);
+    options_clear(&options);
+}
+END_TEST
+
+static const struct {
+    const char *list;
+    bool is_hard;
+} modes[] = {
+    { "rw", true },
+    { "soft", false },
+    { "hard=no", false },
+    { "timeout=30s", false },
+    { "hard,timeout=5s", true },
+    { "timeout=5s,hard", true },
+    { "hard,soft,timeout=5s", false },
+};
+
+START_TEST(a_timeout_without_hard_selects_a_soft_mount)
+{
+    char line[128];
+    struct options options;
+    struct errmsg msg;
+
+    (void)snprintf(line, sizeof line, "mount.gabion a:/ /mnt -o %s",
+                   modes[_i].list);
+    ck_assert_int_eq(parse(line, &options, &msg), 0);
+    ck_assert_int_eq(options.client.hard, modes[_i].is_hard);
     options_clear(&options);
 }
 END_TEST
@@ -293,7 +320,8 @@ static const struct {
     { "gabion-fusefs a:/ /mnt -o", "-o" },
     { "gabion-fusefs a:/ /mnt -o cache_sise=1G", "'cache_sise'" },
     { "gabion-fusefs a:/ /mnt -o ro,frob,rw", "'frob'" },
-    { "gabion-fusefs a:/ /mnt -o uid=5", "'uid'" },
+    { "gabion-fusefs a:/ /mnt -o uid=5", "--squash" },
+    { "gabion-fusefs a:/ /mnt -o gid=5", "ID-mapped" },
     { "gabion-fusefs a:/ /mnt -o cache_size=1M", "cache_size" },
     { "gabion-fusefs a:/ /mnt -o cache_size=lots", "cache_size" },
     { "gabion-fusefs a:/ /mnt -o cache_size", "cache_size" },
@@ -433,7 +461,6 @@ START_TEST(the_file_and_arguments_win_over_the_environment)
     ck_assert_int_eq(unsetenv("GABION_MOUNT_DEFAULTS"), 0);
     ck_assert(options.client.hard);
     ck_assert_int_eq(options.retry_ms, 2000);
-    ck_assert(!options.respawn);
     ck_assert_int_eq(options_set_default_identity(&options, "/etc/b.pem"), 0);
     ck_assert_ptr_null(options.client.identity);
     options_clear(&options);
@@ -464,6 +491,8 @@ int main(void)
     tcase_add_test(tcase, own_options_are_taken);
     tcase_add_loop_test(tcase, retry_is_in_minutes_unless_it_has_a_unit, 0,
                         LENGTH(retries));
+    tcase_add_loop_test(tcase, a_timeout_without_hard_selects_a_soft_mount, 0,
+                        LENGTH(modes));
     tcase_add_test(tcase, an_identity_is_found_from_everywhere);
     tcase_add_test(tcase, the_last_word_on_access_times_counts);
     tcase_add_loop_test(tcase, conventional_options_are_accepted, 0,

@@ -39,7 +39,7 @@ spec:
             - {{ include "gabion.directory" . }}
             - --foreground
             - -o
-            - {{ list "identity=/identity/identity.pem,respawn,allow_other,retry=infinity" .Values.mount.options | compact | join "," | quote }}
+            - {{ list "identity=/identity/identity.pem,allow_other,nosharecache,retry=infinity" .Values.mount.options | compact | join "," | quote }}
           env:
             - {name: XDG_STATE_HOME, value: {{ printf "%s/private" .Values.hostPath | quote }}}
           # There is no limit, because the kernel would kill the whole container for exceeding it.

@@ -6,7 +6,9 @@
 #include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/audit/churn.h"
 #include "tests/sim/cluster/audit/database.h"
+#include "tests/sim/cluster/audit/dormancy.h"
 #include "tests/sim/cluster/audit/narrow.h"
+#include "tests/sim/cluster/audit/replays.h"
 #include "tests/sim/cluster/audit/steady.h"
 #include "tests/sim/cluster/audit/verdict.h"
 
@@ -293,7 +295,8 @@ static bool has_grace_period(const struct claim *claim)
         has = database != NULL &&
               database_number(
                   database,
-                  "SELECT 1 FROM meta, orphan WHERE key LIKE 'expired:%'") == 1;
+                  "SELECT 1 FROM meta, orphan"
+                  " WHERE key LIKE 'expired:%' OR key LIKE 'dormant:%'") == 1;
         (void)sqlite3_close(database);
     }
     return has;
@@ -367,13 +370,21 @@ void audit_emptiness(void)
     bool is_patient = choose_flag("audit.patient", 15);
     bool has_wounds = choose_flag("fault.steady", 30);
 
+    if (choose_flag("fault.replays", 20)) {
+        replays_check();
+    }
     if (choose_flag("fault.narrow", 15)) {
         narrow_check();
     }
     if (has_wounds) {
         steady_check();
     }
-    if (!is_patient) {
+    if (choose_flag("fault.dormancy", 15)) {
+        dormancy_check();
+    }
+    if (is_patient) {
+        dormancy_evict_all();
+    } else {
         (void)gabion_require(COMMAND_NS, "config set orphan_after 2s");
     }
     verdict_await("space is not freed",

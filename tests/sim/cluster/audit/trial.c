@@ -22,6 +22,7 @@
 #include "tests/sim/cluster/audit/verdict.h"
 #include "tests/sim/cluster/audit/victims.h"
 #include "tests/sim/cluster/mount/mount.h"
+#include "tests/sim/cluster/mount/trap.h"
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/os/branch.h"
 
@@ -63,6 +64,7 @@ static void mend(struct disk *disk)
 static void isolate(void)
 {
     processes_kill_if(is_no_node);
+    traps_forget();
     network_end_all_faults();
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         mend(sim_cluster.nodes[i].disk);

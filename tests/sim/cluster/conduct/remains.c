@@ -16,7 +16,7 @@
     "'crossing', 'history', 'inode', 'dentry', 'usage', 'usage_in', 'quota'," \
     "'trash_total', 'trash_rule', 'trash_undo', 'forgotten', 'tombstone',"    \
     "'gone_session', 'mark', 'refused', 'refused_loan', 'receipt',"           \
-    "'receipt_session', 'rewrite'"
+    "'receipt_session', 'rewrite', 'journal', 'journal_file', 'journal_lost'"
 
 /* Sums that the product keeps up to date by adding and subtracting. */
 static const char *const sums[] = {

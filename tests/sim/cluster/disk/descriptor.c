@@ -5,8 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 
 #include "tests/sim/cluster/disk/hooks.h"
+#include "tests/sim/cluster/disk/pages.h"
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/run/report.h"
 
@@ -41,6 +43,32 @@ static struct vnode *new_memory(void)
 struct description *description_new_memory(void)
 {
     return description_new(new_memory(), O_RDWR);
+}
+
+struct description *description_copy_memory(const struct description *original)
+{
+    static const uint8_t zeros[4096];
+    const struct vnode *from = original->vnode;
+    struct vnode *to = new_memory();
+    uint8_t *memory;
+
+    pages_truncate(to, from->size);
+    memory = pages_map(to);
+    for (uint64_t at = 0; at < from->size; at += sizeof zeros) {
+        uint8_t page[sizeof zeros];
+        size_t size = MIN(sizeof page, from->size - at);
+
+        pages_read(from, page, size, at);
+        if (memcmp(page, zeros, size) != 0) { /* holes take no memory */
+            memcpy(memory + at, page, size);
+        }
+    }
+    return description_new(to, O_RDWR);
+}
+
+uint64_t description_ino(const struct description *description)
+{
+    return description->vnode->ino;
 }
 
 struct description *description_hold(const struct process *process, int fd)

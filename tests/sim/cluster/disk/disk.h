@@ -154,6 +154,11 @@ struct description;
 /* As memfd_create(2). The caller holds the result. */
 struct description *description_new_memory(void);
 
+/* The same, with what another such file has now. */
+struct description *description_copy_memory(const struct description *original);
+
+uint64_t description_ino(const struct description *description);
+
 /* Hold what a living process has open as `fd`, with its flock(2). */
 struct description *description_hold(const struct process *process, int fd);
 

@@ -18,6 +18,15 @@ struct fusefs_fds {
 
 struct fusefs_fds fusefs_inherited(void);
 
+/* The descriptor that a replay inherits, and its exit status. Like the real
+ * process it frees nothing, so no status is 0. */
+#define REPLAY_LEDGER_FD 3
+enum {
+    REPLAY_FAILED = 1,
+    REPLAY_SAVED,
+    REPLAY_EMPTY
+};
+
 /* Start the new process of an upgrade. */
 pid_t fusefs_spawn(struct fusefs_fds fds);
 

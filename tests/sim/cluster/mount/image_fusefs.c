@@ -7,11 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ctl/status/status_journals.h"
 #include "fusefs/mount/mount_impl.h"
 #include "fusefs/ops/caller.h"
+#include "fusefs/ops/inner_mounts.h"
 #include "fusefs/process/guard.h"
 #include "fusefs/process/respawn.h"
 #include "fusefs/sleep/sleep_watch.h"
+#include "fusefs/system/bdi.h"
 #include "fusefs/system/manager.h"
 #include "fusefs/system/netdev.h"
 #include "fusefs/system/scope.h"
@@ -28,14 +31,21 @@ REPLACE(respawn_announce);
 REPLACE(guard_start);
 REPLACE(mount_signals_start);
 REPLACE(mount_signals_stop);
+REPLACE(mount_journal_require);
+REPLACE(mount_journal_begin);
+REPLACE(mount_journal_check);
+REPLACE(status_journals_print);
 REPLACE(scope_is_own);
+REPLACE(scope_is_service);
 REPLACE(manager_is_stopping);
 REPLACE(netdev_mark);
 REPLACE(sleep_watch_new);
 REPLACE(mount_locate);
-REPLACE(mountpoint_set_readahead);
+REPLACE(bdi_open);
+REPLACE(bdi_set_readahead);
 REPLACE(caller_state);
 REPLACE(caller_system_call);
+REPLACE(inner_mounts_find);
 REPLACE(fuse_req_getgroups);
 REPLACE(fuse_set_log_func);
 REPLACE(fuse_session_destroy);
@@ -128,6 +138,28 @@ void sim_mount_signals_stop(struct mount *mount)
     (void)mount;
 }
 
+/* ------------------------------------ the journal's files, which it maps */
+
+void sim_mount_journal_require(struct mount *mount)
+{
+    (void)mount;
+}
+
+void sim_mount_journal_begin(struct mount *mount)
+{
+    (void)mount;
+}
+
+void sim_mount_journal_check(struct mount *mount)
+{
+    (void)mount;
+}
+
+void sim_status_journals_print(FILE *file)
+{
+    (void)file;
+}
+
 /* ---------------------- the machine, which has no systemd and never sleeps */
 
 int sim_netdev_mark(const char *mountpoint)
@@ -137,6 +169,11 @@ int sim_netdev_mark(const char *mountpoint)
 }
 
 bool sim_scope_is_own(void)
+{
+    return false;
+}
+
+bool sim_scope_is_service(void)
 {
     return false;
 }
@@ -161,9 +198,15 @@ int sim_mount_locate(struct mount *mount)
     return -ENOENT;
 }
 
-void sim_mountpoint_set_readahead(const char *path, unsigned kib)
+int sim_bdi_open(dev_t device)
 {
-    (void)path, (void)kib;
+    (void)device;
+    return -1;
+}
+
+void sim_bdi_set_readahead(int bdi, unsigned kib)
+{
+    (void)bdi, (void)kib;
 }
 
 enum caller_state sim_caller_state(uint32_t tid)
@@ -174,6 +217,14 @@ enum caller_state sim_caller_state(uint32_t tid)
 struct system_call sim_caller_system_call(uint32_t thread)
 {
     return program_call_of(thread);
+}
+
+void sim_inner_mounts_find(dev_t device,
+                           const char *directory,
+                           struct inner_mounts *ret_mounts)
+{
+    (void)device, (void)directory;
+    *ret_mounts = (struct inner_mounts){ .is_found = false };
 }
 
 int sim_fuse_req_getgroups(fuse_req_t req, int size, gid_t ret_groups[])

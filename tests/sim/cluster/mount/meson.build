@@ -3,6 +3,7 @@ sim_sources += files(
   'device.c',
   'fusefs_calls.c',
   'gateway.c',
+  'journal.c',
   'knode.c',
   'mount.c',
   'orphans.c',
@@ -19,5 +20,6 @@ sim_sources += files(
 image_sources += files(
   'image_fusefs.c',
   'image_gateway.c',
+  'image_journal.c',
   'image_ledger.c',
 )

@@ -64,11 +64,11 @@ static void choose_options(struct mount *mount)
     options->attr_ns = choose(key(mount, "attr_s"), 0, 3) * SECOND;
     mount->life->option_text = sim_format(
         "btime,%s,cache_size=%" PRId64 "M,timeout=%" PRId64
-        "s,writeback_time=%" PRId64 "ms,attr_timeout=%" PRId64 "s%s%s%s%s%s%s",
+        "s,writeback_time=%" PRId64 "ms,attr_timeout=%" PRId64 "s%s%s%s%s%s",
         atimes[atime], cache_mib, options->timeout_ns / SECOND,
         options->writeback_ns / MILLISECOND, options->attr_ns / SECOND,
         options->leases ? "" : ",dirsync", options->sync ? ",sync" : "",
-        options->hard ? ",hard" : "", options->respawn ? ",respawn" : "",
+        options->hard ? ",hard" : ",soft",
         spreads ? ",dir_placement=spread" : "",
         is_verbose ? ",log_level=debug" : "");
 }
@@ -119,6 +119,7 @@ struct mount *mount_new(const char *name, enum mount_kind kind)
     mount->kind = kind;
     mount->life = sim_alloc(sizeof *mount->life);
     mount->options = (struct mount_options){ .leases = kind != MOUNT_GATEWAY,
+                                             .respawn = kind == MOUNT_PLAIN,
                                              .timeout_ns = 30 * SECOND,
                                              .writeback_ns = SECOND,
                                              .attr_ns = SECOND };

@@ -23,7 +23,7 @@ struct mount_options {
     bool leases; /* false: dirsync */
     bool sync;   /* only without `leases` */
     bool hard;
-    bool respawn;
+    bool respawn; /* otherwise its parent dies with each client */
     int64_t timeout_ns;
     int64_t writeback_ns;
     int64_t attr_ns;

@@ -164,7 +164,7 @@ bool fusefs_supervise(struct mount *mount)
     int status;
 
     life->kernel = kernel_new();
-    life->has_parent = true;
+    life->has_parent = mount->options.respawn;
     status = run_process(mount);
     while (status == PROCESS_KILLED && may_respawn(mount, n_boots)) {
         mount->n_respawns++;

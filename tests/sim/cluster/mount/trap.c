@@ -91,6 +91,11 @@ void trap_remove(struct trap *trap)
     LIST_REMOVE(trap, link);
 }
 
+void traps_forget(void)
+{
+    LIST_INIT(&traps);
+}
+
 /* The trap that has caught the current process, or NULL. */
 static struct trap *find_own(void)
 {

@@ -39,6 +39,9 @@ const char *trap_pick_kind(struct rng *rng);
 bool trap_await(struct trap *trap, int64_t until_ns);
 void trap_remove(struct trap *trap);
 
+/* For a branch, in which the threads that have set the traps no longer run. */
+void traps_forget(void);
+
 /* ---------------------------------------------- for the threads of a client */
 
 /* `request` is a number that identifies the request within the process. */

@@ -30,6 +30,7 @@ REPLACE(setenv);
 REPLACE(unsetenv);
 REPLACE(getpid);
 REPLACE(geteuid);
+REPLACE(getegid);
 REPLACE(getpwuid_r);
 REPLACE(getgrgid_r);
 REPLACE(gethostname);
@@ -129,6 +130,11 @@ pid_t sim_getpid(void)
 }
 
 uid_t sim_geteuid(void)
+{
+    return 0;
+}
+
+gid_t sim_getegid(void)
 {
     return 0;
 }

@@ -13,6 +13,7 @@
 
 #include "tests/sim/cluster/admin/command.h"
 #include "tests/sim/cluster/admin/scenario.h"
+#include "tests/sim/cluster/mount/trap.h"
 #include "tests/sim/cluster/os/branch.h"
 #include "tests/sim/cluster/run/lane.h"
 #include "tests/sim/cluster/server/crashes.h"
@@ -121,6 +122,7 @@ static const char *run_trial(void *rng)
         sim_host.drives[rng_below(rng, sim_host.n_drives)];
     int64_t end_ns = now_ns() + TRIAL_NS;
 
+    traps_forget();
     while (sim_host.machine->is_on && now_ns() < end_ns) {
         enum margin margin = find_node(drive) != 0
                                  ? read_margin(host_gabion("status"))

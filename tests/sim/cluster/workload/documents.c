@@ -92,8 +92,9 @@ static bool link_whole(struct actor *actor,
     inode->creation = call;
     (void)cell_set(&inode->records[0], call, stamp);
     rc = sys_link(actor->program, file->path, place->path);
-    if (rc == -EEXIST ? !names_end(actor, call, place, rc)
-                      : !actor_end(actor, call, file, rc)) {
+    if (names_refuse_plaintext(call, rc) ||
+        (rc == -EEXIST ? !names_end(actor, call, place, rc)
+                       : !actor_end(actor, call, file, rc))) {
         return false;
     }
     cell_replace(version, values_of(0));

@@ -235,8 +235,7 @@ static const struct excuse {
 } excuses[] = {
     EXCUSE(has_crashed,
            "mount.md",
-           "Without `respawn`, or if the parent is killed too, all calls fail "
-           "with `ENOTCONN`.",
+           "If the parent is killed too, all calls fail with `ENOTCONN`.",
            ENOTCONN),
     EXCUSE(is_evicted,
            "clients.md",
@@ -274,7 +273,7 @@ static const struct excuse {
            EIO),
     EXCUSE(has_expired_meanwhile,
            "durability.md",
-           "A mount that is cut off for 15 s loses its locks**, and its "
+           "After 15 s, that client wins: the mount loses its locks, and its "
            "programs get `EIO`.",
            EIO),
     EXCUSE(protects_originals,
@@ -302,8 +301,8 @@ static const struct excuse {
            EIO),
     EXCUSE(has_lost_file,
            "durability.md",
-           "A mount that is cut off or paused for more than 15 seconds loses "
-           "its leases.",
+           "If another client then needs one of its leases or locks, it loses "
+           "them all.",
            EIO,
            ESTALE,
            ENOENT),

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/cluster/admin/cluster.h"
 #include "tests/sim/cluster/workload/attributes.h"
 
 /* Whether the error may be about the directory, and not the name. */
@@ -20,6 +21,15 @@ static void refuse(struct call *call)
                  call->text);
     }
     call_end(call, CALL_REFUSED);
+}
+
+bool names_refuse_plaintext(struct call *call, int rc)
+{
+    if (rc != -EXDEV || !sim_cluster.has_keys) {
+        return false;
+    }
+    refuse(call);
+    return true;
 }
 
 bool names_end(struct actor *actor,
@@ -254,6 +264,9 @@ void names_link(struct actor *actor,
 
     inode->n_links++;
     rc = sys_link(actor->program, file->path, place->path);
+    if (names_refuse_plaintext(call, rc)) {
+        return;
+    }
     if (inode_may_be_gone(inode, rc)) {
         refuse(call);
     } else if (inode->is_draft && rc != -EEXIST &&
@@ -357,6 +370,9 @@ static bool end_rename(struct actor *actor,
     bool may_be_nested =
         from->directory != to->directory && !(from->is_fixed && to->is_fixed);
 
+    if (from->directory != to->directory && names_refuse_plaintext(call, rc)) {
+        return false;
+    }
     if (lacks_directory(to, rc) ||
         (may_be_nested && (rc == -EINVAL || rc == -ENOTEMPTY)) ||
         (rc == -ENOENT && is_exchange &&

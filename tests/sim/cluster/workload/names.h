@@ -45,6 +45,10 @@ int names_list(struct actor *actor,
  */
 bool names_is_conflict(const char *name);
 
+/* End a link or rename, and return true, if it has failed because the
+ * administrator has encrypted the new directory, but not the inode. */
+bool names_refuse_plaintext(struct call *call, int rc);
+
 /* actor_end() for a call on a name, which also checks -ENOENT and -EEXIST. */
 bool names_end(struct actor *actor,
                struct call *call,

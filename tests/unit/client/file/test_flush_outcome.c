@@ -23,7 +23,6 @@ static const struct {
     { .rc = -EUCLEAN, .error = -EIO, .is_lost = true },
     /* No error of a shard is taken for a decision of the mount. */
     { .rc = -EINPROGRESS, .error = -EINPROGRESS, .is_refusal = true },
-    { .rc = -EALREADY, .error = -EALREADY, .is_refusal = true },
 };
 
 #define N_ROWS ((int)(sizeof rows / sizeof rows[0]))
@@ -51,6 +50,20 @@ static void flush_again(struct file *file, int row)
     ck_assert_int_eq(file_store_refusal(file_fake_store(fake)), 0);
     file_put(file);
 }
+
+/* A replay of the mount's journal has applied the commit already. */
+START_TEST(a_duplicate_is_not_sent_again)
+{
+    struct file *file = create_file(INO);
+
+    ck_assert_int_eq(write_at(file, 0, SIZE), 0);
+    file_fake_fail_commits(fake, 1, -ERR_DUPLICATE, false);
+    ck_assert_int_eq(file_flush(file), 0);
+    ck_assert(!file_store_has_unsaved(file_fake_store(fake)));
+    ck_assert_uint_eq(shard_attr(INO).size, 0);
+    file_put(file);
+}
+END_TEST
 
 START_TEST(an_open_file_keeps_its_lease_unless_space_is_lacking)
 {
@@ -82,6 +95,7 @@ int main(void)
 
     tcase_add_loop_test(
         tcase, an_open_file_keeps_its_lease_unless_space_is_lacking, 0, N_ROWS);
+    tcase_add_test(tcase, a_duplicate_is_not_sent_again);
     tcase_add_loop_test(tcase, a_closed_file_stays_promised_and_becomes_late, 0,
                         N_ROWS);
     return run_suite(suite);

@@ -315,18 +315,6 @@ START_TEST(the_kernel_forgets_attributes_with_their_lease)
 }
 END_TEST
 
-START_TEST(a_file_is_contended_when_a_recall_was_for_its_bytes)
-{
-    Gabion__Attr attr = some_attr(1);
-
-    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
-    ck_assert(!inode_is_contended(inode, 2));
-    inode_recall(table, 7);
-    ck_assert(!inode_is_contended(inode, 1));
-    ck_assert(inode_is_contended(inode, 2));
-}
-END_TEST
-
 START_TEST(names_that_the_kernel_has_are_waited_out)
 {
     int64_t before_ms = clock_mono_ms();
@@ -614,7 +602,6 @@ int main(void)
     tcase_add_test(tcase, attributes_are_fresh_only_under_a_lease);
     tcase_add_test(tcase, a_recall_may_overtake_the_answer_that_it_is_about);
     tcase_add_test(tcase, the_kernel_forgets_attributes_with_their_lease);
-    tcase_add_test(tcase, a_file_is_contended_when_a_recall_was_for_its_bytes);
     tcase_add_test(tcase, names_that_the_kernel_has_are_waited_out);
     tcase_add_test(tcase, waits_for_the_names_of_a_path_overlap);
     tcase_add_test(tcase, only_a_valid_lease_outlasts_names);

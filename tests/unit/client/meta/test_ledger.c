@@ -11,6 +11,7 @@
 #include "tests/run_suite.h"
 
 #include "client/ledger/ledger.h"
+#include "client/ledger/ledger_changes.h"
 
 #define LARGE_SIZE (1u << 20)
 
@@ -175,6 +176,34 @@ START_TEST(records_of_changing_sizes_share_their_memory)
 }
 END_TEST
 
+START_TEST(the_lowest_pin_bounds_the_settled_changes)
+{
+    uint64_t oldest = ledger_pin_new_change(ledger);
+    uint64_t kept = ledger_pin_new_change(ledger);
+    uint64_t last = 0;
+
+    for (int i = 0; i < 1000; i++) {
+        last = ledger_pin_new_change(ledger);
+        ledger_unpin_change(ledger, last);
+    }
+    ledger_pin_change(ledger, oldest);
+    ledger_unpin_change(ledger, oldest);
+    ck_assert_uint_eq(ledger_settled(ledger), oldest);
+    ledger_unpin_change(ledger, oldest);
+    ck_assert_uint_eq(ledger_settled(ledger), kept);
+    (void)reopen();
+    ck_assert_uint_eq(ledger_settled(ledger), 0);
+    ledger_pin_change(ledger, last);
+    ledger_pin_change(ledger, kept);
+    ledger_end_loading(ledger);
+    ck_assert_uint_eq(ledger_settled(ledger), kept);
+    ledger_unpin_change(ledger, kept);
+    ledger_unpin_change(ledger, last);
+    ck_assert_uint_eq(ledger_settled(ledger), last + 1);
+    ck_assert_uint_eq(ledger_new_change(ledger), last + 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("ledger");
@@ -186,6 +215,7 @@ int main(void)
     tcase_add_test(tests, a_buffer_survives_until_it_is_sealed);
     tcase_add_test(tests, trimming_frees_memory_and_keeps_records);
     tcase_add_test(tests, records_of_changing_sizes_share_their_memory);
+    tcase_add_test(tests, the_lowest_pin_bounds_the_settled_changes);
     suite_add_tcase(suite, tests);
     return run_suite(suite);
 }

@@ -12,6 +12,7 @@
 
 #include "common/clock.h"
 #include "common/fd_io.h"
+#include "common/rpc/express/express_accept.h"
 #include "common/rpc/express/express_server.h"
 #include "common/rpc/path/path_damage.h"
 #include "common/rpc/rpc_args.h"
@@ -92,6 +93,7 @@ static void set_up(void)
     express_hook_is_on = true;
     express_hook_n_accepted = 0;
     express_budget_enable(true);
+    express_accept_locally(false);
     refused_node = 0;
     world.guard =
         (struct rpc_guard){ .identity = identity_make("ours", "node/1"),
@@ -326,6 +328,26 @@ static struct cut_links *use_proxy(void)
     return proxy;
 }
 
+START_TEST(a_local_caller_needs_tcp_only_for_a_proxy)
+{
+    struct cut_links *proxy;
+
+    express_accept_locally(true);
+    warm_up_as(2);
+    ck_assert_int_eq(rpc_get(peer, RPC_CONTROL, RPC_MESSAGE_SIZE_MAX - 4096),
+                     0);
+    refused_node = 2;
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EACCES);
+    ck_assert(was_express);
+    ck_assert_uint_eq(express_hook_n_accepted, 0);
+    refused_node = 0;
+    proxy = use_proxy();
+    warm_up_as(2);
+    ck_assert_uint_gt(express_hook_n_accepted, 0);
+    cut_links_free(proxy);
+}
+END_TEST
+
 START_TEST(a_server_that_hangs_is_detected)
 {
     struct cut_links *proxy = use_proxy();
@@ -555,6 +577,7 @@ int main(void)
     tcase_add_test(tc, a_connection_that_ended_while_idle_fails_no_call);
     tcase_add_test(tc, a_server_without_express_connections_is_served);
     tcase_add_loop_test(tc, a_call_has_the_grace_of_a_stopping_server, 0, 2);
+    tcase_add_test(tc, a_local_caller_needs_tcp_only_for_a_proxy);
     tcase_add_test(tc, a_server_that_hangs_is_detected);
     tcase_add_loop_test(tc, a_call_outlasts_each_fault_of_its_connection,
                         2 * CUT_LINKS_STALL, 2 * CUT_LINKS_N_FAULTS);

@@ -132,6 +132,25 @@ START_TEST(a_frame_that_was_read_ahead_is_reported)
 }
 END_TEST
 
+/* The list of ciphers follows a random number and a session id of 32 bytes each
+ * (RFC 8446, section 4.1.2). With `_i` 0, the ticket names no cipher. */
+START_TEST(the_client_offers_a_cipher_that_the_ticket_names)
+{
+    const size_t first_cipher = 5 + 4 + 2 + 32 + 1 + 32 + 2;
+    uint8_t has_key = (uint8_t)(1 | 1 << _i);
+    uint8_t seen[2000];
+
+    ck_assert_uint_eq(psk_stream_ciphers() & 0xf, 0xe);
+    make_wires(has_key, has_key);
+    ck_assert_int_eq(express_wire_open(receiver), -EAGAIN);
+    ck_assert_int_gt(recv(fds[0], seen, sizeof seen, MSG_PEEK), 100);
+    ck_assert_int_eq(seen[first_cipher] << 8 | seen[first_cipher + 1],
+                     0x1300 + (_i != 0 ? _i : 1));
+    ck_assert_int_eq(open_wires(), 0);
+    ck_assert_int_eq(pass_frame(100), 0);
+}
+END_TEST
+
 START_TEST(another_key_is_refused)
 {
     make_wires(2, 1);
@@ -246,6 +265,8 @@ int main(void)
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, frames_of_any_size_pass_a_small_socket, 0, 2);
     tcase_add_loop_test(tc, a_frame_that_was_read_ahead_is_reported, 0, 2);
+    tcase_add_loop_test(tc, the_client_offers_a_cipher_that_the_ticket_names, 0,
+                        4);
     tcase_add_test(tc, another_key_is_refused);
     tcase_add_test(tc, a_connection_begins_with_a_hello_of_tls_13);
     tcase_add_loop_test(tc, a_heartbeat_is_heard_but_is_no_frame, 0, 2);

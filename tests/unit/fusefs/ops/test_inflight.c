@@ -57,9 +57,12 @@ static void serve_until_abandoned(uint64_t unique,
                                      .tid = CALLER_KILLED,
                                      .nodes = { node } });
     ck_assert(inflight_interrupt(table, unique));
-    while (replies[unique] != -EINTR) {
+    while (replies[unique] == NO_REPLY) {
         (void)usleep(1000);
     }
+    /* After EINTR, the kernel would detach the mounts on that name. */
+    ck_assert_int_eq(replies[unique],
+                     opcode == FUSE_UNLINK ? -ETIMEDOUT : -EINTR);
 }
 
 /* Return once the watchdog has checked all earlier requests. */

@@ -200,6 +200,21 @@ START_TEST(no_way_leads_up)
 }
 END_TEST
 
+START_TEST(the_trash_rules_of_others_are_not_read)
+{
+    Gabion__ReadTrashRequest read = GABION__READ_TRASH_REQUEST__INIT;
+
+    ck_assert_int_eq(check(&read.base, ""), 0);
+    read.directory = confines.root;
+    ck_assert_int_eq(check(&read.base, ""), 0);
+    read.directory = FILESYSTEM_ROOT;
+    ck_assert_int_eq(check(&read.base, "is not in /a"), -EACCES);
+    read.directory = 0;
+    read.undo = 1;
+    ck_assert_int_eq(check(&read.base, "records of restores"), -EACCES);
+}
+END_TEST
+
 START_TEST(every_range_of_a_get_is_checked)
 {
     Gabion__GetBlockRequest get = GABION__GET_BLOCK_REQUEST__INIT;
@@ -693,6 +708,7 @@ int main(void)
     tcase_add_test(tc, further_inodes_of_a_query_are_checked);
     tcase_add_test(tc, no_way_leads_up);
     tcase_add_test(tc, every_range_of_a_get_is_checked);
+    tcase_add_test(tc, the_trash_rules_of_others_are_not_read);
     tcase_add_test(tc, blocks_of_others_are_neither_read_nor_written);
     tcase_add_test(tc, nobody_elses_object_is_committed);
     tcase_add_test(tc, a_client_commits_no_object_of_its_predecessor);

@@ -1,5 +1,4 @@
-/* How much of a full disk's reserve object locks, seals and empty commits may
- * use. */
+/* How much of a full disk's reserve locks, seals and empty commits may use. */
 #include <errno.h>
 #include <sys/statvfs.h>
 
@@ -10,6 +9,8 @@
 #include "storaged/meta/snapshot/rows/history_list.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
+
+#include "client/lock/file_locks.h"
 
 #define RESERVE (UINT64_C(256) << 20)
 
@@ -94,6 +95,41 @@ START_TEST(locks_leave_only_the_last_reserve)
 }
 END_TEST
 
+static int lock_file(struct mount *mount,
+                     uint64_t ino,
+                     uint32_t type,
+                     bool is_granted)
+{
+    Gabion__LockFile body = GABION__LOCK_FILE__INIT;
+    struct op_box box;
+
+    body.ino = ino;
+    body.type = type;
+    body.last = INT64_MAX;
+    op_init(&box, mount->session, ++mount->sequence);
+    box.op.body_case = GABION__OP__BODY_LOCK_FILE;
+    box.op.lock_file = &body;
+    box.op.is_granted = is_granted;
+    return fixture_submit_op(&box, NULL);
+}
+
+/* A program may take a lock before it removes files. */
+START_TEST(a_full_disk_grants_file_locks)
+{
+    struct mount mount = mount_open();
+    uint64_t ino = mount_create(&mount, "a");
+
+    restart(RESERVE / 4, false);
+    ck_assert_int_eq(lock_file(&mount, ino, FILE_LOCK_EXCLUSIVE, false), 0);
+    restart(RESERVE / 32, false);
+    ck_assert_int_eq(lock_file(&mount, ino, FILE_LOCK_NONE, false), 0);
+    ck_assert_int_eq(lock_file(&mount, ino, FILE_LOCK_SHARED, false), -ENOSPC);
+    /* A program holds this one already, under its mount's lease. */
+    ck_assert_int_eq(lock_file(&mount, ino, FILE_LOCK_SHARED, true), 0);
+    free_bytes = 0;
+}
+END_TEST
+
 START_TEST(sealing_leaves_room_to_unseal)
 {
     Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
@@ -143,6 +179,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, fixture_setup, fixture_teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, locks_leave_only_the_last_reserve, 0, 2);
+    tcase_add_test(tcase, a_full_disk_grants_file_locks);
     tcase_add_test(tcase, sealing_leaves_room_to_unseal);
     tcase_add_test(tcase, an_empty_commit_needs_no_room);
     suite_add_tcase(suite, tcase);

@@ -1,0 +1,167 @@
+#include "fusefs/ops/inner_mounts.h"
+
+#include <assert.h>
+#include <dirent.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/array.h"
+#include "common/clock.h"
+#include "common/config/mountpoint_line.h"
+#include "common/thread/process.h"
+
+#include "client/ledger/handover_marks.h"
+
+/* A search that finds no inner mount at all stands for this many times its own
+ * processor time, which bounds the cost on a machine with many processes. */
+#define REST_FACTOR 10
+static _Atomic int64_t rest_until_ns HINT;
+
+struct search {
+    dev_t device;
+    const char *directory;      /* borrowed */
+    struct inner_mounts *found; /* borrowed */
+    bool has_any;
+    ino_t *namespaces; /* owned: those that have been searched */
+    size_t n_namespaces;
+};
+
+static bool has_prefix(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* The length of an absolute path before the slash of a further name. */
+static int stem_of(const char *path)
+{
+    return strcmp(path, "/") == 0 ? 0 : (int)strlen(path);
+}
+
+static void check_child(struct search *search,
+                        const struct mountpoint_line *own,
+                        const struct mountpoint_line *child)
+{
+    char point[2 * PATH_MAX + 1];
+
+    if (has_prefix(child->path, own->path)) {
+        (void)snprintf(point, sizeof point, "%.*s%s/", stem_of(own->root),
+                       own->root, child->path + stem_of(own->path));
+        search->has_any = true;
+        search->found->is_found |= has_prefix(point + 1, search->directory);
+    }
+}
+
+static void check_view(const struct search *search,
+                       pid_t process,
+                       const struct mountpoint_line *own)
+{
+    struct inner_mounts *found = search->found;
+    int stem = stem_of(own->root);
+    bool shows = stem == 0 || (has_prefix(search->directory, own->root + 1) &&
+                               search->directory[stem - 1] == '/');
+
+    if (shows && found->process == 0 &&
+        snprintf(found->path, sizeof found->path, "%.*s/%s", stem_of(own->path),
+                 own->path, search->directory + stem) < PATH_MAX) {
+        found->process = process;
+    }
+}
+
+/* A table need not list a mount before those that are attached to it. */
+static void search_table(struct search *search, pid_t process, FILE *table)
+{
+    struct mountpoint_line *own = NULL;
+    struct mountpoint_line line;
+    size_t n = 0;
+
+    while (mountpoint_read_line(table, &line)) {
+        if (makedev(line.device_major, line.device_minor) == search->device &&
+            ARRAY_GROW(&own, n) == 0) {
+            own[n++] = line;
+            check_view(search, process, &line);
+        }
+    }
+    n = fseek(table, 0, SEEK_SET) == 0 ? n : 0;
+    while (n > 0 && mountpoint_read_line(table, &line)) {
+        for (size_t i = 0; i < n; i++) {
+            if (line.parent_id == own[i].id) {
+                check_child(search, &own[i], &line);
+            }
+        }
+    }
+    free(own);
+}
+
+/* Another user's process hides its namespace, but not its table. */
+static bool is_new_namespace(struct search *search, pid_t process)
+{
+    struct stat namespace;
+    char path[64];
+
+    (void)snprintf(path, sizeof path, "/proc/%d/ns/mnt", process);
+    if (stat(path, &namespace) != 0) {
+        return true;
+    }
+    for (size_t i = 0; i < search->n_namespaces; i++) {
+        if (search->namespaces[i] == namespace.st_ino) {
+            return false;
+        }
+    }
+    if (ARRAY_GROW(&search->namespaces, search->n_namespaces) == 0) {
+        search->namespaces[search->n_namespaces++] = namespace.st_ino;
+    }
+    return true;
+}
+
+static void search_process(struct search *search, pid_t process)
+{
+    FILE *table = process > 0 && is_new_namespace(search, process)
+                      ? process_open(process, "mountinfo")
+                      : NULL;
+
+    if (table != NULL) {
+        search_table(search, process, table);
+        (void)fclose(table);
+    }
+}
+
+static int64_t processor_ns(void)
+{
+    struct timespec time = { 0 };
+
+    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+    return time.tv_sec * INT64_C(1000000000) + time.tv_nsec;
+}
+
+/* This process comes first, because its child may use its paths. */
+void inner_mounts_find(dev_t device,
+                       const char *directory,
+                       struct inner_mounts *ret_mounts)
+{
+    struct search search = { device, directory, .found = ret_mounts };
+    int64_t began_ns = processor_ns();
+    DIR *processes = clock_mono_ns() >= rest_until_ns ? opendir("/proc") : NULL;
+    const struct dirent *entry;
+
+    assert(directory[0] != '/' && directory[strlen(directory) - 1] == '/');
+    *ret_mounts = (struct inner_mounts){ .is_found = false };
+    if (processes == NULL) {
+        return;
+    }
+    search_process(&search, getpid());
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
+    while ((entry = readdir(processes)) != NULL) {
+        search_process(&search, (pid_t)strtol(entry->d_name, NULL, 10));
+    }
+    (void)closedir(processes);
+    free(search.namespaces);
+    if (!search.has_any) {
+        rest_until_ns =
+            clock_mono_ns() + REST_FACTOR * (processor_ns() - began_ns);
+    }
+}

@@ -1,0 +1,5 @@
+fusefs_sources += files(
+  'barrier.c',
+  'cover.c',
+  'cover_server.c',
+)
