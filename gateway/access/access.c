@@ -498,6 +498,26 @@ static enum s3_error set_new_acl(struct s3_request *request,
     return error;
 }
 
+/* A bucket that ignores public ACLs also accepts them from callers that may not
+ * set ACLs, but then does not store them. */
+static void drop_ignored_grants(struct s3_request *request, struct put *put)
+{
+    Gabion__S3__Acl *acl = put->record->acl;
+    const struct query query = { .request = request,
+                                 .operation = S3_OP_PUT_OBJECT_ACL,
+                                 .bucket = request->bucket,
+                                 .key = put->key,
+                                 .object = put->record,
+                                 .new_object = put->record };
+
+    if ((request->bucket->settings->public_access_block & IGNORE_PUBLIC_ACLS) !=
+            0 &&
+        s3_acl_is_public(acl) && decide(&query) != DECISION_ALLOWED) {
+        acl->explicit_grants = false;
+        acl->n_grant = 0;
+    }
+}
+
 enum s3_error access_new_object(struct s3_request *request, struct put *put)
 {
     const struct user *user = request->user;
@@ -506,6 +526,7 @@ enum s3_error access_new_object(struct s3_request *request, struct put *put)
     if (error != S3_OK) {
         return error;
     }
+    drop_ignored_grants(request, put);
     put->mode = s3_acl_file_mode(put->record->acl);
     put->uid = user != NULL ? user->uid : request->bucket->info.uid;
     put->gid = user != NULL ? user->gid : request->bucket->info.gid;

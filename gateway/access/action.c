@@ -154,6 +154,26 @@ static const char *const unimplemented[] = {
     NULL,
 };
 
+/* Amazon's families of actions for features that the gateway lacks as a whole.
+ * They are patterns for what a policy has. */
+static const char *const unimplemented_families[] = {
+    "s3:*AccessGrant*",
+    "s3:*AccessPoint*",
+    "s3:*AccountPublicAccessBlock",
+    "s3:*BucketAbac",
+    "s3:*BucketMetadata*",
+    "s3:*Job*",
+    "s3:*StorageLens*",
+    "s3:*TagResource",
+    "s3:Describe*",
+    "s3:GetDataAccess",
+    "s3:InitiateReplication",
+    "s3:ListTagsForResource",
+    "s3:PauseReplication",
+    "s3:UpdateObjectEncryption",
+    NULL,
+};
+
 /* Only identity policies can name these. A temporary key changes nothing. */
 static const struct action sts_actions[] = {
     { "sts:AssumeRole", ACTION_ON_BUCKET, PERMISSION_NONE, true },
@@ -187,6 +207,11 @@ bool action_pattern_is_known(const char *pattern)
     }
     for (size_t i = 0; unimplemented[i] != NULL; i++) {
         if (matches(pattern, unimplemented[i])) {
+            return true;
+        }
+    }
+    for (size_t i = 0; unimplemented_families[i] != NULL; i++) {
+        if (matches(unimplemented_families[i], pattern)) {
             return true;
         }
     }

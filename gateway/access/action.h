@@ -34,5 +34,5 @@ struct action {
 const struct action *action_of(enum s3_operation operation, bool has_version);
 
 /* Whether a pattern from a policy, such as "s3:Get*", matches an action of
- * Amazon S3. Policies may name common actions that the gateway lacks. */
+ * Amazon S3. Policies may name actions that the gateway lacks. */
 bool action_pattern_is_known(const char *pattern);

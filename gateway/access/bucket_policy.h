@@ -2,7 +2,8 @@
  * policies* of users, keys and sessions. Pure.
  *
  * The parser refuses every element, action, operator and condition key that the
- * evaluation would not honour, so no part of a stored policy is ignored. */
+ * evaluation would not honour, so no part of a stored policy is ignored. In a
+ * new policy it also refuses conditions that no request can match. */
 #pragma once
 
 #include <stddef.h>
@@ -59,13 +60,14 @@ const struct bucket_policy *bucket_policy_parse(struct arena *arena,
                                                 const char *bucket_name,
                                                 struct errmsg *msg);
 
-/* Parse a policy that a bucket has stored. A mount may have renamed or copied
- * the bucket since, so resources of any other bucket stand for this one's. */
+/* Parse a stored policy; with a `bucket_name` of NULL, an identity policy. A
+ * mount may have renamed or copied a bucket since, so resources of any other
+ * bucket stand for this one's. */
 const struct bucket_policy *bucket_policy_parse_stored(struct arena *arena,
                                                        const char *text,
                                                        const char *bucket_name);
 
-/* Parse an identity policy. It has no principals, and may name any bucket.
+/* Parse a new identity policy. It has no principals, and may name any bucket.
  * Actions and resources of other services than S3 are accepted, but apart from
  * those of STS they match nothing. Errors are as for bucket_policy_parse().
  */

@@ -1,5 +1,6 @@
 /* From the JSON of a policy to its statements. Each parse function
  * returns false after it has set the parser's message. */
+#include <assert.h>
 #include <jansson.h>
 #include <stdint.h>
 #include <string.h>
@@ -12,6 +13,8 @@
 #include "gateway/http/text.h"
 
 #define S3_ARN "arn:aws:s3:::"
+
+#define TEMPLATE_MARKS "{}<>$%"
 
 /* Of a new identity policy with its white space. */
 #define SPACED_SIZE_MAX ((size_t)16 * BUCKET_POLICY_SIZE_MAX)
@@ -169,7 +172,8 @@ static bool parse_principals(struct parser *parser,
     for (size_t i = 0; i < list->n_items; i++) {
         const char *name = principal_name(parser->arena, list->items[i]);
 
-        if (name == NULL) {
+        if (name == NULL ||
+            (!parser->is_stored && strcmp(name, IAM_NO_ACCOUNT) == 0)) {
             return refuse(parser, "Invalid principal", list->items[i]);
         }
         list->items[i] = name;
@@ -247,6 +251,15 @@ static const char *follow_rename(const struct parser *parser,
     return arena_printf(parser->arena, "%s%s", name, pattern + length);
 }
 
+/* Whether an ARN of S3 is that of an access point, a job or the like. */
+static bool is_control_arn(const char *arn)
+{
+    return wildcard_match_any_case("arn:*:s3:*:*:accesspoint/*", arn) ||
+           wildcard_match_any_case("arn:*:s3:*:*:access-grants/*", arn) ||
+           wildcard_match_any_case("arn:*:s3:*:*:storage-lens*/*", arn) ||
+           wildcard_match_any_case("arn:*:s3:*:*:job/*", arn);
+}
+
 /* A misspelt ARN of S3 must not pass for one, or a Deny would be ignored. */
 static bool is_foreign_arn(const char *arn)
 {
@@ -254,8 +267,24 @@ static bool is_foreign_arn(const char *arn)
                               ? strchr(arn + strlen("arn:"), ':')
                               : NULL;
 
-    return service != NULL && is_foreign_action(service + 1) &&
+    return service != NULL &&
+           (is_foreign_action(service + 1) ||
+            (!text_starts_with(service, ":s3:::") && is_control_arn(arn))) &&
            strstr(arn, "${") == NULL;
+}
+
+/* Whether the bucket in a resource has the marks of a template's variable. A
+ * mount can create a bucket of any name, so other characters are accepted. */
+static bool is_unfilled(const struct parser *parser, const char *bucket)
+{
+    const char *c = strpbrk(bucket, TEMPLATE_MARKS);
+
+    while (c != NULL && parser->has_variables && text_starts_with(c, "${")) {
+        c = strchr(c, '}');
+        assert(c != NULL); /* the variables are known */
+        c = strpbrk(c + 1, TEMPLATE_MARKS);
+    }
+    return c != NULL;
 }
 
 /* Reduce an ARN to its pattern. Returns NULL unless the pattern could match the
@@ -279,7 +308,10 @@ static const char *resource_pattern(const struct parser *parser,
     pattern = arn + strlen(S3_ARN);
     bucket = arena_copy(parser->arena, pattern, strcspn(pattern, "/"));
     if (parser->bucket_name == NULL) {
-        return bucket[0] != '\0' ? pattern : NULL;
+        return bucket[0] != '\0' &&
+                       (parser->is_stored || !is_unfilled(parser, bucket))
+                   ? pattern
+                   : NULL;
     }
     if (wildcard_match(bucket, parser->bucket_name, &syntax)) {
         return pattern;
@@ -307,6 +339,52 @@ static bool parse_resources(struct parser *parser,
     return true;
 }
 
+/* Whether a request for one of the actions can have a condition key. Actions
+ * that the gateway lacks may have any key if there are no others. */
+static bool can_have_key(const struct policy_list *actions, const char *key)
+{
+    bool has_action = false;
+
+    for (size_t i = 0; i < (size_t)2 * S3_OP_COUNT; i++) {
+        enum s3_operation operation = (enum s3_operation)(i / 2);
+        bool has_version = i % 2 != 0;
+        const struct action *action = action_of(operation, has_version);
+        bool is_listed = false;
+
+        if (action == NULL) {
+            continue;
+        }
+        for (size_t j = 0; j < actions->n_items && !is_listed; j++) {
+            is_listed =
+                wildcard_match_any_case(actions->items[j], action->name);
+        }
+        if (is_listed == actions->is_negated) {
+            continue;
+        }
+        if (query_key_applies(key, operation, has_version)) {
+            return true;
+        }
+        has_action = true;
+    }
+    return !has_action;
+}
+
+/* A condition that no request can match would silently disable a Deny. */
+static bool check_can_match(struct parser *parser,
+                            const struct policy_statement *statement,
+                            const struct policy_condition *condition)
+{
+    if (!policy_condition_can_match(condition)) {
+        errmsg_set(parser->msg, "No request can match %s with the value %s",
+                   condition->key, condition->values[0]);
+        return false;
+    }
+    return !policy_condition_needs_key(condition) ||
+           can_have_key(&statement->actions, condition->key) ||
+           refuse(parser, "No action of the statement has the condition key",
+                  condition->key);
+}
+
 /* Append a condition for each key of one operator. */
 static bool parse_operator(struct parser *parser,
                            const char *name,
@@ -331,7 +409,9 @@ static bool parse_operator(struct parser *parser,
         condition->values = list.items;
         condition->n_values = list.n_items;
         condition->has_variables = parser->has_variables;
-        if (policy_condition_prepare(condition, name, parser->msg) != 0) {
+        if (policy_condition_prepare(condition, name, parser->msg) != 0 ||
+            (!parser->is_stored &&
+             !check_can_match(parser, statement, condition))) {
             return false;
         }
     }

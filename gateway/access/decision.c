@@ -155,7 +155,7 @@ static const struct bucket_policy *identity_policy(struct s3_request *request,
 
     static_assert(N_USER_POLICIES == 3, "the size of identity_policies");
     if (*policy == NULL || (*policy)->text != text) {
-        *policy = bucket_policy_parse_identity(request->arena, text, NULL);
+        *policy = bucket_policy_parse_stored(request->arena, text, NULL);
     }
     return *policy;
 }

@@ -1,10 +1,12 @@
 #include "gateway/access/policy_condition.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "gateway/access/wildcard.h"
 #include "gateway/auth/users.h"
@@ -206,11 +208,13 @@ int policy_condition_prepare(struct policy_condition *condition,
 
 /* -------------------------------------------------------------- evaluation */
 
-/* Spell the ARN of a user for a comparison with `wanted`. Its account is the
- * user's name, but a policy may also use the forms that Principal accepts. A
- * pattern gets that freedom only for an account number, or else ":root" and the
- * account of another user would match everyone. */
+/* Spell the ARN of a user, or with the `kind` "role" that of its temporary
+ * keys, for a comparison with `wanted`. Its account is the user's name, but a
+ * policy may also use the forms that Principal accepts. A pattern gets that
+ * freedom only for an account number, or else ":root" and the account of
+ * another user would match everyone. */
 static const char *user_arn(const char *name,
+                            const char *kind,
                             const char *wanted,
                             char ret_arn[ARN_SIZE])
 {
@@ -229,17 +233,36 @@ static const char *user_arn(const char *name,
             account = wanted;
         }
     }
-    snprintf(ret_arn, ARN_SIZE, IAM_ARN "%.*s:user/%s",
-             (int)strcspn(account, ":"), account, name);
+    snprintf(ret_arn, ARN_SIZE, IAM_ARN "%.*s:%s/%s",
+             (int)strcspn(account, ":"), account, kind, name);
     return ret_arn;
+}
+
+/* How the values of a key are compared. */
+struct comparison {
+    struct wildcard_syntax syntax;
+    bool is_user_arn, is_path; /* as in `struct query_values` */
+    bool is_role;              /* the user's key is temporary */
+};
+
+static struct wildcard_syntax syntax_of(
+    const struct policy_condition *condition)
+{
+    enum operand operand = condition->op->operand;
+
+    return (struct wildcard_syntax){
+        .has_wildcards = operand == OPERAND_PATTERN,
+        .ignores_case = operand != OPERAND_PATTERN && operand != OPERAND_STRING,
+        .has_variables = condition->has_variables,
+    };
 }
 
 /* Whether a value of the request matches one of the condition's. */
 static bool matches(const struct policy_condition *condition,
-                    const struct wildcard_syntax *syntax,
-                    const char *actual,
-                    bool is_user_arn)
+                    const struct comparison *comparison,
+                    const char *actual)
 {
+    const struct wildcard_syntax *syntax = &comparison->syntax;
     enum operand operand = condition->op->operand;
     int64_t parse_steps = OPERAND_STEPS + (int64_t)strlen(actual);
     int64_t *n_steps_left = syntax->n_steps_left;
@@ -257,11 +280,16 @@ static bool matches(const struct policy_condition *condition,
         } else if (operand == OPERAND_NETWORK) {
             *n_steps_left -= parse_steps;
             is_match = network_contains(wanted, actual);
-        } else if (is_user_arn) {
+        } else if (comparison->is_user_arn) {
             *n_steps_left -= parse_steps;
             is_match =
-                wildcard_match(wanted, user_arn(actual, wanted, arn), syntax);
+                wildcard_match(wanted, user_arn(actual, "user", wanted, arn),
+                               syntax) ||
+                (comparison->is_role &&
+                 wildcard_match(wanted, user_arn(actual, "role", wanted, arn),
+                                syntax));
         } else {
+            wanted += comparison->is_path && *wanted == '/';
             is_match = wildcard_match(wanted, actual, syntax);
         }
     }
@@ -269,22 +297,23 @@ static bool matches(const struct policy_condition *condition,
 }
 
 static bool holds_for(const struct policy_condition *condition,
-                      const struct wildcard_syntax *syntax,
+                      const struct comparison *comparison,
                       struct query_values actual)
 {
     bool is_negated = condition->op->is_negated;
     size_t n_satisfied = 0;
 
     if (condition->op->operand == OPERAND_ABSENCE) {
-        return matches(condition, syntax,
-                       actual.n_items == 0 ? "true" : "false", false);
+        const struct comparison plain = { .syntax = comparison->syntax };
+
+        return matches(condition, &plain,
+                       actual.n_items == 0 ? "true" : "false");
     }
     if (actual.n_items == 0 && condition->is_if_exists) {
         return true;
     }
     for (size_t i = 0; i < actual.n_items; i++) {
-        if (matches(condition, syntax, actual.items[i], actual.is_user_arn) !=
-            is_negated) {
+        if (matches(condition, comparison, actual.items[i]) != is_negated) {
             n_satisfied++;
         }
     }
@@ -300,30 +329,129 @@ bool policy_condition_holds(const struct policy_condition *condition,
                             int64_t *n_steps_left)
 {
     const struct s3_request *request = query->request;
-    enum operand operand = condition->op->operand;
-    struct wildcard_syntax syntax = {
-        .has_wildcards = operand == OPERAND_PATTERN,
-        .ignores_case = operand != OPERAND_PATTERN && operand != OPERAND_STRING,
-        .has_variables = condition->has_variables,
-        .user = request->user != NULL ? request->user->name : NULL,
-        .n_steps_left = n_steps_left,
-    };
     /* The request's arena would grow with each key of DeleteObjects. */
     struct arena arena = { 0 };
     struct query_values actual = query_get(&arena, query, condition->key);
+    struct comparison comparison = { .syntax = syntax_of(condition),
+                                     .is_user_arn = actual.is_user_arn,
+                                     .is_path = actual.is_path };
     bool holds;
 
+    comparison.syntax.n_steps_left = n_steps_left;
+    if (request->user != NULL) {
+        comparison.syntax.user = request->user->name;
+        comparison.is_role = request->user->session_name != NULL;
+    }
     if (actual.is_unknown) {
         holds = !is_allow;
     } else if (actual.is_deferred) {
         holds = is_allow;
     } else {
-        holds = holds_for(condition, &syntax, actual);
+        holds = holds_for(condition, &comparison, actual) ||
+                (!is_allow && !condition->op->is_negated &&
+                 condition->op->operand != OPERAND_ABSENCE &&
+                 actual.parent_item != NULL &&
+                 matches(condition, &comparison, actual.parent_item));
     }
     *n_steps_left -=
         OPERAND_STEPS + (int64_t)(request->n_headers + request->n_params);
     arena_close(&arena);
     return holds;
+}
+
+/* ----------------------------------------------------------------- analysis */
+
+/* Whether a pattern can match a text that starts with `start`. */
+static bool may_start_with(const char *pattern, const char *start)
+{
+    size_t length = MIN(strcspn(pattern, "*?"), strlen(start));
+
+    return strncasecmp(pattern, start, length) == 0 && pattern[length] != '\0';
+}
+
+/* False if a value can match nothing that user_arn() spells. */
+static bool may_be_user_arn(const char *value, bool has_wildcards)
+{
+    const char *tail = strrchr(value, ':');
+    bool is_exact = strpbrk(value, "*?") == NULL;
+
+    if (!may_start_with(value, IAM_ARN) || (!is_exact && !has_wildcards)) {
+        return false;
+    }
+    if (tail == NULL || strcspn(tail, "*?") < strcspn(tail, "/")) {
+        return true;
+    }
+    if (strcasecmp(tail, ":root") == 0) {
+        return is_exact && strcmp(value, IAM_ARN IAM_NO_ACCOUNT ":root") != 0;
+    }
+    return (may_start_with(tail, ":user/") || may_start_with(tail, ":role/")) &&
+           (!is_exact || role_is_name(strchr(tail, '/') + 1));
+}
+
+static bool may_equal(const char *value,
+                      const struct query_domain *domain,
+                      const struct wildcard_syntax *syntax)
+{
+    bool has_wildcards = syntax->has_wildcards;
+
+    if (syntax->has_variables && strstr(value, "${") != NULL) {
+        return true;
+    }
+    if (domain->is_user_name && strpbrk(value, "*?") == NULL) {
+        return role_is_name(value) && strcmp(value, IAM_NO_ACCOUNT) != 0;
+    }
+    if (domain->is_user_arn) {
+        return may_be_user_arn(value, has_wildcards);
+    }
+    for (const char *c = value; domain->alphabet != NULL && *c != '\0'; c++) {
+        if (strchr(domain->alphabet, tolower((unsigned char)*c)) == NULL &&
+            !(has_wildcards && strchr("*?", *c) != NULL)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool policy_condition_can_match(const struct policy_condition *condition)
+{
+    const struct query_domain domain = query_key_domain(condition->key);
+    struct comparison comparison = { .syntax = syntax_of(condition) };
+    enum operand operand = condition->op->operand;
+    int64_t n_steps_left = INT64_MAX;
+    bool can_match = false;
+
+    if (operand == OPERAND_ABSENCE || operand == OPERAND_NETWORK) {
+        return operand == OPERAND_ABSENCE || domain.is_address;
+    }
+    if (domain.words != NULL) {
+        comparison.syntax.n_steps_left = &n_steps_left;
+        for (size_t i = 0; domain.words[i] != NULL && !can_match; i++) {
+            can_match = matches(condition, &comparison, domain.words[i]);
+        }
+        return can_match;
+    }
+    if (operand == OPERAND_NUMBER || operand == OPERAND_DATE) {
+        return !domain.is_address && !domain.is_user_arn;
+    }
+    for (size_t i = 0; i < condition->n_values && !can_match; i++) {
+        can_match =
+            may_equal(condition->values[i], &domain, &comparison.syntax);
+    }
+    return can_match;
+}
+
+bool policy_condition_needs_key(const struct policy_condition *condition)
+{
+    if (condition->op->operand == OPERAND_ABSENCE) {
+        for (size_t i = 0; i < condition->n_values; i++) {
+            if (strcasecmp(condition->values[i], "true") == 0) {
+                return false;
+            }
+        }
+        return true;
+    }
+    return !condition->is_if_exists && !condition->is_for_all &&
+           (!condition->op->is_negated || condition->is_for_any);
 }
 
 static bool is_narrow(const struct policy_condition *condition,

@@ -10,6 +10,10 @@
 /* The start of the ARN of a user. */
 #define IAM_ARN "arn:aws:iam::"
 
+/* The account in the ARNs that commands and the manual print for roles. It is
+ * no caller's: the account of a user is its name. */
+#define IAM_NO_ACCOUNT "000000000000"
+
 /* One key of one operator, such as "StringLike": {"s3:prefix": ["a*", "b*"]}.
  * The strings are borrowed. */
 struct policy_condition {
@@ -29,8 +33,15 @@ MUST_CHECK int policy_condition_prepare(struct policy_condition *condition,
                                         const char *operator_name,
                                         struct errmsg *msg);
 
+/* False if none of the values of a prepared condition can match its key. */
+bool policy_condition_can_match(const struct policy_condition *condition);
+
+/* Whether a prepared condition fails for every request that lacks its key. */
+bool policy_condition_needs_key(const struct policy_condition *condition);
+
 /* Evaluate a condition of an Allow or a Deny. A key that the query defers
  * counts in the user's favour, and one whose value is unknown against the user.
+ * A temporary key does not escape a Deny that names the type of its parent.
  * `n_steps_left` is as in gateway/access/wildcard.h. */
 bool policy_condition_holds(const struct policy_condition *condition,
                             const struct query *query,

@@ -108,19 +108,6 @@ enum s3_error handle_get_bucket_policy_status(struct s3_request *request)
 
 /* ----------------------------------------------------- public access block */
 
-struct block_setting {
-    const char *name;
-    enum public_access_block bit;
-};
-
-static const struct block_setting block_settings[] = {
-    { "BlockPublicAcls", BLOCK_PUBLIC_ACLS },
-    { "IgnorePublicAcls", IGNORE_PUBLIC_ACLS },
-    { "BlockPublicPolicy", BLOCK_PUBLIC_POLICY },
-    { "RestrictPublicBuckets", RESTRICT_PUBLIC_BUCKETS },
-    { NULL, 0 },
-};
-
 enum s3_error handle_get_public_access_block(struct s3_request *request)
 {
     const Gabion__S3__Bucket *settings = request->bucket->settings;
@@ -130,10 +117,9 @@ enum s3_error handle_get_public_access_block(struct s3_request *request)
         return S3_NO_SUCH_PUBLIC_ACCESS_BLOCK_CONFIGURATION;
     }
     xml_begin(&xml, request->arena, "PublicAccessBlockConfiguration");
-    for (const struct block_setting *setting = block_settings;
-         setting->name != NULL; setting++) {
-        xml_add_bool(&xml, setting->name,
-                     (settings->public_access_block & setting->bit) != 0);
+    for (unsigned i = 0; s3_acl_block_names[i] != NULL; i++) {
+        xml_add_bool(&xml, s3_acl_block_names[i],
+                     (settings->public_access_block & 1u << i) != 0);
     }
     return s3_reply_xml(request, &xml);
 }
@@ -157,18 +143,18 @@ static bool parse_block(const struct xml_node *root, uint32_t *ret_bits)
     *ret_bits = 0;
     for (const struct xml_node *node = root->children; node != NULL;
          node = node->next) {
-        const struct block_setting *setting = block_settings;
         bool is_on = strcasecmp(node->text, "true") == 0;
+        unsigned i = 0;
 
-        while (setting->name != NULL &&
-               strcmp(setting->name, node->name) != 0) {
-            setting++;
+        while (s3_acl_block_names[i] != NULL &&
+               strcmp(s3_acl_block_names[i], node->name) != 0) {
+            i++;
         }
-        if (setting->name == NULL ||
+        if (s3_acl_block_names[i] == NULL ||
             (!is_on && strcasecmp(node->text, "false") != 0)) {
             return false;
         }
-        *ret_bits |= is_on ? setting->bit : 0;
+        *ret_bits |= is_on ? 1u << i : 0;
     }
     return true;
 }

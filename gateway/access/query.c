@@ -6,7 +6,9 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "gateway/access/action.h"
 #include "gateway/auth/users.h"
+#include "gateway/http/text.h"
 #include "gateway/protocol/address.h"
 #include "gateway/protocol/date.h"
 #include "gateway/store/retention_names.h"
@@ -119,6 +121,61 @@ bool query_key_names_user(const char *name)
            (key->source == FROM_USER || key->source == FROM_USER_ARN);
 }
 
+struct query_domain query_key_domain(const char *name)
+{
+    static const char *const booleans[] = { "true", "false", NULL };
+    static const char *const user_types[] = { "User", "AssumedRole",
+                                              "Anonymous", NULL };
+    static const char *const auth_types[] = { "REST-HEADER",
+                                              "REST-QUERY-STRING", "POST",
+                                              NULL };
+    static const char *const signatures[] = { "AWS", "AWS4-HMAC-SHA256", NULL };
+    static const char *const modes[] = { "GOVERNANCE", "COMPLIANCE", NULL };
+    static const char *const holds[] = { "ON", "OFF", NULL };
+    const struct condition_key *key = find_key(name);
+
+    assert(key != NULL);
+    switch (key->source) {
+    case FROM_USER:
+        return (struct query_domain){
+            .alphabet = "abcdefghijklmnopqrstuvwxyz0123456789-_.",
+            .is_user_name = true
+        };
+    case FROM_USER_ARN:
+        return (struct query_domain){ .is_user_arn = true };
+    case FROM_USER_TYPE:
+        return (struct query_domain){ .words = user_types };
+    case FROM_ADDRESS:
+        return (struct query_domain){ .alphabet = "0123456789abcdef.:",
+                                      .is_address = true };
+    case FROM_TRANSPORT:
+    case FROM_CREATION:
+        return (struct query_domain){ .words = booleans };
+    case FROM_TIME:
+    case FROM_SIGNATURE_AGE:
+    case FROM_TLS_VERSION:
+        return (struct query_domain){ .alphabet = "0123456789." };
+    case FROM_AUTH_TYPE:
+        return (struct query_domain){ .words = auth_types };
+    case FROM_SIGNATURE_VERSION:
+        return (struct query_domain){ .words = signatures };
+    case FROM_LOCK:
+        if (strcmp(key->field, "mode") == 0) {
+            return (struct query_domain){ .words = modes };
+        }
+        return strcmp(key->field, "hold") == 0
+                   ? (struct query_domain){ .words = holds }
+                   : (struct query_domain){ .alphabet = "0123456789-" };
+    default:
+        return (struct query_domain){ 0 };
+    }
+}
+
+static bool is_temporary(const struct s3_request *request)
+{
+    return request->user != NULL && request->user->session_name != NULL;
+}
+
 static const char *auth_type(const struct s3_request *request)
 {
     if (request->user == NULL) {
@@ -160,6 +217,50 @@ static bool prepares_object(enum s3_operation operation)
 static bool reads_object(enum s3_operation operation)
 {
     return operation == S3_OP_GET_OBJECT || operation == S3_OP_HEAD_OBJECT;
+}
+
+bool query_key_applies(const char *name,
+                       enum s3_operation operation,
+                       bool has_version)
+{
+    const struct condition_key *key = find_key(name);
+    const struct action *action = action_of(operation, false);
+    bool is_bypass = operation == S3_OP_BYPASS_GOVERNANCE_RETENTION;
+    bool is_put, is_get;
+
+    assert(key != NULL && action != NULL);
+    /* An upload is also checked with the actions for its ACL, tags and lock. */
+    is_put = text_starts_with(action->name, "s3:PutObject");
+    is_get = text_starts_with(action->name, "s3:GetObject");
+    switch (key->source) {
+    case FROM_PREFIX:
+    case FROM_PARAMETER:
+        return action->scope == ACTION_ON_LISTING;
+    case FROM_VERSION:
+        return has_version && (action_of(operation, true) != action ||
+                               operation == S3_OP_RESTORE_OBJECT || is_bypass);
+    case FROM_TAG:
+        return action->scope == ACTION_ON_OBJECT ||
+               operation == S3_OP_PUT_OBJECT_RETENTION ||
+               operation == S3_OP_PUT_OBJECT_LEGAL_HOLD || is_bypass;
+    case FROM_CREATION:
+        return creates_object(operation) || prepares_object(operation);
+    case FROM_NEW_TAG:
+    case FROM_NEW_TAG_KEYS:
+    case FROM_LOCK:
+        return is_put || is_bypass;
+    case FROM_OBJECT_HEADER:
+        return is_put || operation == S3_OP_CREATE_BUCKET ||
+               operation == S3_OP_PUT_BUCKET_ACL;
+    case FROM_IF_MATCH:
+        return is_put || is_get || is_bypass ||
+               operation == S3_OP_DELETE_OBJECT;
+    case FROM_IF_NONE_MATCH:
+    case FROM_COPY_SOURCE:
+        return is_put || is_get;
+    default:
+        return true;
+    }
 }
 
 static const char *object_creation(enum s3_operation operation)
@@ -264,6 +365,9 @@ static const char *single_value(struct arena *arena,
     case FROM_USER_ARN:
         return request->user != NULL ? request->user->name : NULL;
     case FROM_USER_TYPE:
+        if (is_temporary(request)) {
+            return "AssumedRole";
+        }
         return request->user != NULL ? "User" : "Anonymous";
     case FROM_ADDRESS:
         return request->client_address;
@@ -345,6 +449,10 @@ struct query_values query_get(struct arena *arena,
     values.is_unknown =
         key->source == FROM_ADDRESS && query->request->is_address_unknown;
     values.is_user_arn = key->source == FROM_USER_ARN;
+    values.is_path = key->source == FROM_COPY_SOURCE;
+    if (key->source == FROM_USER_TYPE && is_temporary(query->request)) {
+        values.parent_item = "User";
+    }
     if (key->source == FROM_NEW_TAG_KEYS && query->new_object != NULL) {
         values.n_items = query->new_object->n_tags;
         values.items = ARENA_NEW(arena, const char *, values.n_items);

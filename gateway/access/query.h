@@ -35,6 +35,16 @@ struct query_values {
     bool is_deferred;
     bool is_unknown;  /* the key has a value, but the gateway cannot know it */
     bool is_user_arn; /* the item is a user's name, and stands for its ARNs */
+    bool is_path;     /* a policy may write the item with a leading slash */
+    /* Of a temporary key's parent, if it differs from the item. Else NULL. */
+    const char *parent_item;
+};
+
+/* The values that a condition key can have. If all members are zero, any. */
+struct query_domain {
+    const char *const *words; /* all values; ends with NULL */
+    const char *alphabet;     /* the characters of the values */
+    bool is_address, is_user_name, is_user_arn;
 };
 
 /* Whether a policy may use a condition key, such as "aws:SourceIp". */
@@ -42,6 +52,15 @@ bool query_key_is_known(const char *name);
 
 /* Whether a condition key identifies the user. */
 bool query_key_names_user(const char *name);
+
+/* Describe a known condition key. */
+struct query_domain query_key_domain(const char *name);
+
+/* False if a known condition key has no value, or no meaning, for an operation
+ * that has an action. `has_version` is as for action_of(). */
+bool query_key_applies(const char *name,
+                       enum s3_operation operation,
+                       bool has_version);
 
 /* Look up a known condition key. */
 struct query_values query_get(struct arena *arena,

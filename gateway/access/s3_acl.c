@@ -5,6 +5,11 @@
 #include "gateway/access/owner.h"
 #include "gateway/auth/users.h"
 
+const char *const s3_acl_block_names[] = { "BlockPublicAcls",
+                                           "IgnorePublicAcls",
+                                           "BlockPublicPolicy",
+                                           "RestrictPublicBuckets", NULL };
+
 /* Find the id under which a grantee is stored. */
 static enum s3_error resolve(struct s3_request *request,
                              const struct bucket *bucket,

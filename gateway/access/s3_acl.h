@@ -14,6 +14,9 @@ enum public_access_block {
     RESTRICT_PUBLIC_BUCKETS = 8,
 };
 
+/* "BlockPublicAcls" and so on, in the order of the bits. Ends with NULL. */
+extern const char *const s3_acl_block_names[];
+
 /* Replace the grants of `acl`, which belongs to `bucket` or to an object in it.
  * The owner stays: for an object, `acl->owner` must be its effective owner.
  *

@@ -1,7 +1,6 @@
 /* GetBucketLifecycleConfiguration, PutBucketLifecycleConfiguration and
  * DeleteBucketLifecycle. */
 #include <errno.h>
-#include <string.h>
 #include <sys/random.h>
 
 #include "gateway/access/access.h"
@@ -11,33 +10,14 @@
 #include "gateway/lifecycle/rules.h"
 #include "gateway/protocol/reply.h"
 
-#define MINIMUM_HEADER   "x-amz-transition-default-minimum-object-size"
-#define MINIMUM_DEFAULT  "all_storage_classes_128K"
-#define MINIMUM_BY_CLASS "varies_by_storage_class"
+#define MINIMUM_HEADER "x-amz-transition-default-minimum-object-size"
 
 static void set_transition_header(struct s3_request *request,
                                   const Gabion__S3__Lifecycle *lifecycle)
 {
     http_set_header(request->http, MINIMUM_HEADER,
-                    lifecycle->is_minimum_by_class ? MINIMUM_BY_CLASS
-                                                   : MINIMUM_DEFAULT);
-}
-
-static enum s3_error parse_transition_header(struct s3_request *request,
-                                             Gabion__S3__Lifecycle *lifecycle)
-{
-    const char *value = s3_header(request, MINIMUM_HEADER);
-
-    if (value == NULL || strcmp(value, MINIMUM_DEFAULT) == 0) {
-        return S3_OK;
-    }
-    if (strcmp(value, MINIMUM_BY_CLASS) != 0) {
-        return s3_fail(request, S3_INVALID_ARGUMENT,
-                       "%s must be %s or %s, not '%s'.", MINIMUM_HEADER,
-                       MINIMUM_DEFAULT, MINIMUM_BY_CLASS, value);
-    }
-    lifecycle->is_minimum_by_class = true;
-    return S3_OK;
+                    lifecycle->is_minimum_by_class ? RULES_MINIMUM_BY_CLASS
+                                                   : RULES_MINIMUM_DEFAULT);
 }
 
 enum s3_error handle_get_bucket_lifecycle(struct s3_request *request)
@@ -76,7 +56,8 @@ enum s3_error handle_put_bucket_lifecycle(struct s3_request *request)
         error = s3_fail_errno(request, -errno);
     }
     if (error == S3_OK) {
-        error = parse_transition_header(request, &lifecycle);
+        error = rules_parse_minimum(request, s3_header(request, MINIMUM_HEADER),
+                                    &lifecycle);
     }
     if (error == S3_OK) {
         error = rules_parse(request, root, &lifecycle);

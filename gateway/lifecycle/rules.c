@@ -348,6 +348,22 @@ static void parse_id(struct parser *parser,
     parser->rule->id = arena_strdup(arena, id);
 }
 
+enum s3_error rules_parse_minimum(struct s3_request *request,
+                                  const char *value,
+                                  Gabion__S3__Lifecycle *lifecycle)
+{
+    lifecycle->is_minimum_by_class =
+        value != NULL && strcmp(value, RULES_MINIMUM_BY_CLASS) == 0;
+    if (value == NULL || lifecycle->is_minimum_by_class ||
+        strcmp(value, RULES_MINIMUM_DEFAULT) == 0) {
+        return S3_OK;
+    }
+    return s3_fail(
+        request, S3_INVALID_ARGUMENT,
+        "TransitionDefaultMinimumObjectSize must be %s or %s, not '%s'.",
+        RULES_MINIMUM_DEFAULT, RULES_MINIMUM_BY_CLASS, value);
+}
+
 enum s3_error rules_parse(struct s3_request *request,
                           const struct xml_node *root,
                           Gabion__S3__Lifecycle *lifecycle)

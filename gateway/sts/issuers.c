@@ -16,6 +16,7 @@
 #include "gateway/http/text.h"
 
 #define FETCH_TIMEOUT_MS 5000L
+#define PATIENCE_MS      1000 /* for a fetch, with a token of a known key */
 #define RETRY_MS         5000
 #define FRESH_MS         (INT64_C(10) * 60 * 1000)
 #define USABLE_MS        (INT64_C(24) * 3600 * 1000)
@@ -24,7 +25,11 @@ struct issuer {
     struct issuer *next;
     char *url, *ca; /* in the arena of `struct issuers` */
 
-    pthread_mutex_t lock; /* guards the rest, and is held during a fetch */
+    pthread_mutex_t lock; /* guards the rest */
+    pthread_cond_t fetched;
+    pthread_t thread; /* of the latest fetch */
+    bool has_thread, is_fetching;
+    int64_t began_ms;                        /* of the latest fetch */
     char keys[CLUSTER_S3_TEXT_SIZE_MAX + 1]; /* "": none are known */
     int64_t fetched_ms;                      /* of `keys` */
     int64_t retry_ms;                        /* no fetch begins before this */
@@ -57,6 +62,10 @@ void issuers_free(struct issuers *issuers)
     }
     for (struct issuer *issuer = issuers->first; issuer != NULL;
          issuer = issuer->next) {
+        if (issuer->has_thread) {
+            (void)pthread_join(issuer->thread, NULL);
+        }
+        (void)pthread_cond_destroy(&issuer->fetched);
         (void)pthread_mutex_destroy(&issuer->lock);
     }
     (void)pthread_mutex_destroy(&issuers->lock);
@@ -167,29 +176,56 @@ static const char *discover(struct arena *arena,
     return keys;
 }
 
-/* Returns whether the keys have been fetched. */
-static bool refresh_locked(struct issuer *issuer)
+/* `keys` is NULL if the fetch has failed. */
+static void end_fetch(struct issuer *issuer, const char *keys)
 {
+    LOCK_GUARD(&issuer->lock);
+    if (keys != NULL) {
+        memcpy(issuer->keys, keys, strlen(keys) + 1);
+        issuer->fetched_ms = clock_mono_ms();
+    }
+    issuer->is_fetching = false;
+    issuer->retry_ms = clock_mono_ms() + RETRY_MS;
+    (void)pthread_cond_broadcast(&issuer->fetched);
+}
+
+static void *fetch(void *context)
+{
+    struct issuer *issuer = context;
     struct errmsg msg = { "" };
     struct arena arena = { 0 };
-    const char *text;
+    const char *text = discover(&arena, issuer, &msg);
 
-    if (clock_mono_ms() < issuer->retry_ms) {
-        return false;
-    }
-    text = discover(&arena, issuer, &msg);
     text = text != NULL ? download(&arena, issuer, text, &msg) : NULL;
     text = text != NULL ? web_token_compact_keys(&arena, text, &msg) : NULL;
-    if (text != NULL) {
-        memcpy(issuer->keys, text, strlen(text) + 1);
-        issuer->fetched_ms = clock_mono_ms();
-    } else {
+    if (text == NULL) {
         log_warn("cannot fetch the keys of an issuer issuer=%s error=\"%s\"",
                  issuer->url, msg.text);
     }
-    issuer->retry_ms = clock_mono_ms() + RETRY_MS;
+    end_fetch(issuer, text);
     arena_close(&arena);
-    return text != NULL;
+    return NULL;
+}
+
+/* Does nothing while a fetch is in progress, or has just ended. */
+static void start_fetch_locked(struct issuer *issuer)
+{
+    int rc;
+
+    if (issuer->is_fetching || clock_mono_ms() < issuer->retry_ms) {
+        return;
+    }
+    if (issuer->has_thread) {
+        (void)pthread_join(issuer->thread, NULL);
+    }
+    rc = pthread_create(&issuer->thread, NULL, fetch, issuer);
+    issuer->has_thread = issuer->is_fetching = rc == 0;
+    issuer->began_ms = clock_mono_ms();
+    if (rc != 0) {
+        log_warn("cannot fetch the keys of an issuer issuer=%s error=\"%s\"",
+                 issuer->url, err_text(rc));
+        issuer->retry_ms = issuer->began_ms + RETRY_MS;
+    }
 }
 
 static struct issuer *find_or_add(struct issuers *issuers,
@@ -208,27 +244,45 @@ static struct issuer *find_or_add(struct issuers *issuers,
     issuer->url = arena_strdup(&issuers->arena, web->issuer);
     issuer->ca = arena_strdup(&issuers->arena, web->ca);
     (void)pthread_mutex_init(&issuer->lock, NULL);
+    clock_cond_init(&issuer->fetched);
     issuer->next = issuers->first;
     issuers->first = issuer;
     return issuer;
 }
 
-static int verify_fetched(struct issuer *issuer, struct web_token *token)
+static int verify_locked(const struct issuer *issuer, struct web_token *token)
 {
-    LOCK_GUARD(&issuer->lock);
-    if (issuer->keys[0] == '\0' ||
-        clock_mono_ms() - issuer->fetched_ms > FRESH_MS) {
-        (void)refresh_locked(issuer);
-    }
     if (issuer->keys[0] == '\0' ||
         clock_mono_ms() - issuer->fetched_ms > USABLE_MS) {
         return -EHOSTUNREACH;
     }
-    return web_token_verify(token, issuer->keys) ||
-                   (refresh_locked(issuer) &&
-                    web_token_verify(token, issuer->keys))
-               ? 0
-               : -EKEYREJECTED;
+    return web_token_verify(token, issuer->keys) ? 0 : -EKEYREJECTED;
+}
+
+/* A token of a known key waits briefly for a set that is due, so that an idle
+ * gateway does not accept a key that the issuer has withdrawn. */
+static int verify_fetched(struct issuer *issuer, struct web_token *token)
+{
+    int rc;
+
+    LOCK_GUARD(&issuer->lock);
+    rc = verify_locked(issuer, token);
+    if (rc == 0 && clock_mono_ms() - issuer->fetched_ms <= FRESH_MS) {
+        return 0;
+    }
+    start_fetch_locked(issuer);
+    if (!issuer->is_fetching) {
+        return rc;
+    }
+    while (issuer->is_fetching) {
+        if (rc != 0) {
+            (void)pthread_cond_wait(&issuer->fetched, &issuer->lock);
+        } else if (!clock_cond_wait(&issuer->fetched, &issuer->lock,
+                                    issuer->began_ms + PATIENCE_MS)) {
+            break;
+        }
+    }
+    return verify_locked(issuer, token);
 }
 
 int issuers_verify(struct issuers *issuers,

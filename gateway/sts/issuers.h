@@ -4,7 +4,9 @@
  *
  * A set is fetched again after ten minutes, or when it fails to verify a token,
  * but at most every five seconds. While the issuer is unreachable, the last set
- * stays in use for a day. Thread-safe. */
+ * stays in use for a day. Each fetch has its own thread, so it delays a token
+ * of a known key by at most a second, and only if the set is due. Thread-safe.
+ */
 #pragma once
 
 #include "proto/cluster.pb-c.h"
@@ -21,7 +23,8 @@ void issuers_free(struct issuers *issuers); /* NULL is allowed */
 bool issuers_can_fetch(const char *issuer);
 
 /* Verify the signature of a token with the stored or fetched keys of a web
- * identity. A fetch blocks for up to ten seconds, and its failure is logged.
+ * identity. A token that needs a fetch blocks for up to ten seconds. The
+ * failure of a fetch is logged.
  *
  * Errors: -EKEYREJECTED none of the keys has signed it; -EHOSTUNREACH no keys
  * are known */

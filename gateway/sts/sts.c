@@ -180,14 +180,39 @@ enum s3_error sts_admit(struct s3_request *request, struct sts_call *ret_call)
 
 /* ------------------------------------------------------------------ parents */
 
+/* MinIO ignores RoleArn, so its clients send any text. One that names neither a
+ * role nor a user is therefore accepted. */
+static bool is_other_role(struct s3_request *request, const char *role)
+{
+    const char *slash = strrchr(role, '/');
+
+    return strcmp(slash != NULL ? slash + 1 : role, request->user->name) != 0 &&
+           (slash != NULL || strstr(role, ":iam:") != NULL ||
+            users_find_name(request, role) != NULL);
+}
+
 /* A session names only a lasting parent, so a session of a session would lose
  * the policy and the expiry of the first. */
-static enum s3_error check_caller(struct s3_request *request)
+static enum s3_error check_caller(struct s3_request *request,
+                                  const struct sts_call *call)
 {
+    const char *name = request->user->name;
+
     if (request->user->session_name != NULL) {
         return s3_refuse(request, "temporary-key",
                          s3_fail(request, S3_ACCESS_DENIED,
                                  "A temporary key cannot get another one."));
+    }
+    /* The key gets the caller's rights, which those of the named role might not
+     * include. */
+    if (is_other_role(request, call->role)) {
+        return s3_refuse(
+            request, "other-role",
+            s3_fail(request, S3_ACCESS_DENIED,
+                    "A key can assume only the role of its own user, " IAM_ARN
+                    "000000000000:role/%s. Sign with a key of the other user, "
+                    "or narrow the new key with Policy.",
+                    name));
     }
     return S3_OK;
 }
@@ -425,7 +450,7 @@ enum s3_error sts_handle(struct s3_request *request,
     Gabion__S3Session session;
     const char *subject = NULL;
     enum s3_error error = request->operation == S3_OP_ASSUME_ROLE
-                              ? check_caller(request)
+                              ? check_caller(request, call)
                               : check_bearer(request, call, &subject);
 
     gabion__s3_session__init(&session);

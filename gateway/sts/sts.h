@@ -1,6 +1,6 @@
 /* AssumeRole and AssumeRoleWithWebIdentity, of Amazon's Security Token Service.
  * Both issue a temporary key (gateway/auth/temporary_key.h). A role is a user:
- * the caller itself, or for a web identity the one that RoleArn names. */
+ * the one that RoleArn names, which for AssumeRole must be the caller. */
 #pragma once
 
 #include "gateway/protocol/request.h"

@@ -23,15 +23,26 @@ def period(mode, days):
 
 
 class Site:
-    def __init__(self, cluster, mount):
-        self.cluster = os.environ[cluster]
+    def __init__(self, prefix, mount):
+        self.cluster = os.environ[f"{prefix}_CLUSTER"]
+        self.admin = os.environ[f"{prefix}_IDENTITY"]
+        self.as_mirror = os.environ[f"{prefix}_MIRROR_IDENTITY"]
         self.root = pathlib.Path(os.environ[mount] + ROOT)
 
     def __call__(self, *arguments):
-        return s3test.gabion(*arguments, "--cluster", self.cluster)
+        return s3test.gabion(*arguments, "--cluster", self.cluster, "--identity", self.admin)
+
+    def follow(self, source, *options):
+        self("mirror", "add", f"{source.cluster}:{ROOT}", ROOT, *options,
+             "--source-identity", self.as_mirror)
+
+    def switch(self, source):
+        self("mirror", "switch", ROOT, "--source-admin", source.admin,
+             "--reverse-identity", source.as_mirror)
 
     def serve(self, test):
-        with unittest.mock.patch.dict(os.environ, GABION_CLUSTER=self.cluster):
+        with unittest.mock.patch.dict(os.environ, GABION_CLUSTER=self.cluster,
+                                      GABION_IDENTITY=self.admin):
             self.gateway = test.enterContext(s3test.Gateway("--buckets", ROOT))
         self.ann, self.bob = self.user("ann"), self.user("bob")
 
@@ -52,9 +63,10 @@ class Site:
         source("snapshot", "create", ROOT, name)
         program = s3test.BUILD / "ctl/gabion"
         stream = subprocess.check_output(
-            [program, "send", f"{ROOT}@{name}", "--since", since, "--cluster", source.cluster])
+            [program, "send", f"{ROOT}@{name}", "--since", since, "--cluster", source.cluster,
+             "--identity", source.admin])
         subprocess.check_output([program, "receive", ROOT, "--force", "--cluster", self.cluster,
-                                 *options], input=stream)
+                                 "--identity", self.admin, *options], input=stream)
 
     def put(self, key, **arguments):
         version = self.ann.put_object(**DOCS, Key=key, Body=key.encode(), **arguments)["VersionId"]
@@ -81,13 +93,13 @@ class Site:
                 for entry in self.ann.list_object_versions(**DOCS)["Versions"]]
 
     def unpin(self, name):
-        said = s3test.run(s3test.BUILD / "tests/mount/lift_retention", self.cluster, "",
+        said = s3test.run(s3test.BUILD / "tests/mount/lift_retention", self.cluster, self.admin,
                           pathlib.Path(ROOT, name))
         assert said == "lifted\n", said
 
 
-A = Site("GABION_CLUSTER", "GABION_S3_MOUNT")
-B = Site("GABION_SECOND_CLUSTER", "GABION_SECOND_MOUNT")
+A = Site("GABION", "GABION_S3_MOUNT")
+B = Site("GABION_SECOND", "GABION_SECOND_MOUNT")
 
 
 class Carried(unittest.TestCase):
@@ -110,13 +122,13 @@ class Carried(unittest.TestCase):
         self.late = A.put("late")
         self.others = [A.put(key, **HOLD) for key in ("old/x/moved", "deleted", "written")]
         A("quota", "set", f"{ROOT}/docs/a", "--files", "99")
-        B("mirror", "add", f"{A.cluster}:{ROOT}", ROOT, "--max-lock", "0")
+        B.follow(A, "--max-lock", "0")
         B.pull(A)
         self.assertNotIn("ann", B("s3", "user", "list") + B("client", "list"))
         self.assertIn("/docs/a", B("quota", "list"))
         B.serve(self)
         self.assertEqual(B.lock(self.held), {})
-        B("mirror", "add", f"{A.cluster}:{ROOT}", ROOT, "--max-lock", "30d")
+        B.follow(A, "--max-lock", "30d")
         B.pull(A)
         self.assertEqual(B.state(), A.state())
 
@@ -145,7 +157,7 @@ class Carried(unittest.TestCase):
     def abort_a_pipe(self):
         """The stream lacks only its end, so the new version has got its lock."""
         program = s3test.BUILD / "ctl/gabion"
-        receive = [program, "receive", "/piped", "--cluster", B.cluster]
+        receive = [program, "receive", "/piped", "--cluster", B.cluster, "--identity", B.admin]
         A("snapshot", "create", ROOT, "one")
         self.long = A.put("far/long", **period("COMPLIANCE", 700))
         A.put("a/b/held")
@@ -175,13 +187,13 @@ class Carried(unittest.TestCase):
 
     def erase_between_switches(self):
         versions = [A.put("private", **HOLD), A.put("private", **period("GOVERNANCE", 3))]
-        B("mirror", "add", f"{A.cluster}:{ROOT}", ROOT, "--force")
-        B("mirror", "switch", ROOT)
+        B.follow(A, "--force")
+        B.switch(A)
         self.assertEqual([A.lock(version) for version in versions], [HOLD, period("GOVERNANCE", 3)])
         B.await_writable()
         for version in versions:
             B.erase(version)
-        A("mirror", "switch", ROOT)
+        A.switch(B)
         self.assertNotIn("private", [entry[0] for entry in A.state()])
 
     def erase_between_pipes(self):
@@ -218,7 +230,7 @@ class Carried(unittest.TestCase):
         A.hold(renewed, "OFF")
         A.hold(renewed, "ON")
         B.retain(self.strict, "COMPLIANCE", 9)
-        A("mirror", "add", f"{B.cluster}:{ROOT}", ROOT)
+        A.follow(B)
         A.pull(B)
         self.use(A)
         self.assertEqual(A.lock(renewed), HOLD)

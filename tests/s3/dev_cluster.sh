@@ -17,8 +17,7 @@ gives() {
 }
 
 expect_error "'up' first" cluster s3
-up_and_mount --tls
-be_admin
+up_and_mount
 
 dev=$(cluster s3)
 [ "$(cut -d= -f1 <<<"$dev" | paste -sd,)" = \

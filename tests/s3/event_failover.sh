@@ -3,6 +3,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../mount/lib.sh" "$@"
 N_NODES=3 N_SHARDS=3
+mounts_need dir_placement=spread
 [ "$(id -u)" -eq 0 ] || exit 77 # needs a small filesystem
 
 export GABION_METADATA_DISK=$work/ssd

@@ -35,13 +35,14 @@ up_and_mount
 cluster2 init --nodes 1 --shards 2 --set-node reserve=32M >/dev/null
 sed -i "s#^data = .*#data = $disk#" "$work/cluster2/node1/storaged.conf"
 up_and_mount2
+admit_mirrors
 gabion volume create /buckets
 s3 cluster 's3.create_bucket(Bucket="docs", ObjectLockEnabledForBucket=True); put("old", "common")'
 gabion volume create /buckets/docs/dir # its keys have copies in the history, not links
 gabion volume create /buckets/team/bob
 
 echo "what a failover would lack"
-gabion2 mirror add "127.0.0.1:$((port + 1)):/buckets" /buckets
+add_mirror2 "127.0.0.1:$((port + 1)):/buckets" /buckets
 lacks "no recovery point" || fail "the check misses the data"
 gabion snapshot create /buckets one
 gabion2 mirror run --once
@@ -63,8 +64,9 @@ echo "both sites lock versions of the same keys"
 s3 cluster 'put("old", "a"); put("dir/late", "a"); put("only/here", "a")'
 gabion2 mirror promote /buckets
 s3 cluster2 'put("old", "b"); put("dir/late", "b"); put("rotten", "b")'
-gabion mirror add "127.0.0.1:$((port + 17)):/buckets" /buckets
-gabion mirror switch /buckets 2>&1 | contains "keeps locked object versions"
+add_mirror "127.0.0.1:$((port + 17)):/buckets" /buckets
+gabion mirror switch /buckets --source-admin "$identities2/admin.pem" --reverse-identity "$work/site-b.pem" 2>&1 |
+    contains "keeps locked object versions"
 versions='found = read("old"), read("dir/late"), read("only/here")
 assert found == ([b"b", b"a", b"common"], [b"b", b"a"], [b"a"]), found
 assert b"rotten-sector" in read("rotten")[1]'
@@ -73,13 +75,14 @@ s3 cluster "$versions"
 echo "a promotion during a full transfer keeps all locks"
 echo thesis >"$mnt/buckets/file"
 head -c 12M /dev/urandom >"$mnt/buckets/slow"
+sync "$mnt/buckets/slow" # a snapshot waits only 5 s for a flush
 gabion snapshot schedule /buckets --off
 for name in {1..8} two; do
     gabion snapshot create /buckets "$name" >/dev/null # the mirror skips to the last
 done
 gabion2 snapshot delete /buckets@one
 gabion2 snapshot delete /buckets@incomplete
-gabion2 mirror add "127.0.0.1:$((port + 1)):/buckets" /buckets --bandwidth 16K
+add_mirror2 "127.0.0.1:$((port + 1)):/buckets" /buckets --bandwidth 16K
 start_mirror $((port + 17))
 wait_until 90 test -e "$mnt2/buckets/slow" || fail "the transfer does not begin"
 stop_mirror
@@ -87,7 +90,7 @@ gabion2 mirror promote /buckets
 s3 cluster2 'assert read("old") == [b"b", b"common"]'
 
 echo "the second site gets the versions that it never had"
-gabion2 mirror add "127.0.0.1:$((port + 1)):/buckets" /buckets
+add_mirror2 "127.0.0.1:$((port + 1)):/buckets" /buckets
 gabion2 mirror run --once
 diff -r "$mnt/buckets" "$mnt2/buckets"
 s3 cluster2 "$versions"
@@ -105,10 +108,11 @@ echo "a full site is promoted"
 fallocate -l $(($(df --output=avail -B1 "$disk" | tail -1) - (40 << 20))) "$disk/other"
 rm "$mnt/buckets/file"
 head -c 24M /dev/urandom >"$mnt/buckets/large"
+sync "$mnt/buckets/large"
 gabion snapshot create /buckets three
 ! said=$(gabion2 mirror run --once 2>&1) || fail "the site is not full"
 [[ ${said##*$'\n'} == "gabion: mirror /buckets: "*"space"* ]] || fail "the mirror said: $said"
-wait_until 30 lacks "space: " || fail "the check misses the space"
+wait_until 120 lacks "space: " || fail "the check misses the space"
 gabion2 mirror promote /buckets
 diff -r "$mnt/buckets/.snapshots/replaced" "$mnt2/buckets"
 

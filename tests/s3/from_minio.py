@@ -40,7 +40,8 @@ POLICIES = {
                   Condition={"StringEquals": {"aws:groups": "auditors"}})], }
 USERS = {
     "ann": "readwrite", "app": "app", "bob": "home readonly", "eve@example.com": "home", "backup":
-    "vault", "admin": "writeonly", "auditor": "", "newcomer": "", "former": "readwrite"}
+    "vault", "admin": "writeonly", "auditor": "", "newcomer": "", "suspended": "readwrite",
+    "former": "readwrite"}
 # Service accounts, with their parents and policies.
 ACCOUNTS = {
     "ann-full": ("ann", None), "ann-reader": ("ann", "read-data"), "app-vault": ("app", "vault"),
@@ -118,7 +119,7 @@ def fill_users():
         mc("admin", "user", "add", "old", name, user(name).secret_key)
         if policies:
             mc("admin", "policy", "attach", "old", *policies.split(), "--user", name)
-    for group, member in ("auditors", "auditor"), ("retired", "newcomer"):
+    for group, member in ("auditors", "auditor"), ("retired", "suspended"):
         mc("admin", "group", "add", "old", group, member)
         mc("admin", "policy", "attach", "old", "read-data", "groups", "--group", group)
     for name, (parent, policy) in ACCOUNTS.items():
@@ -168,15 +169,12 @@ def is_allowed(endpoint, sender, tag, method, target, body=b"", source=None):
     return True
 
 
-def find_note(request, on_minio, anonymous):
+def find_note(request, on_minio):
     """The words of the note that would explain why the servers differ on a request."""
     if request == ("GET", "/") and not on_minio:
         return "ListBuckets returns an empty list"
     if request == ("GET", "/data/missing") and on_minio:
         return "a missing key gets 403"
-    if not on_minio and (anonymous and request[1].startswith("/www")
-                         or "/www/index" in request[2:]):
-        return "bucket www: what its policy allows to anonymous requests is now also allowed"
     return None
 
 
@@ -191,7 +189,7 @@ def compare(notes):
         for name, (on_minio, on_gabion) in results.items():
             n_allowed += on_minio and on_gabion
             if on_minio != on_gabion:
-                note = find_note(request, on_minio, results["anonymous"][0])
+                note = find_note(request, on_minio)
                 (named if note and note in notes else unnamed).append(
                     (name, request, on_minio, note))
     n_all = len(senders) * len(REQUESTS)
@@ -234,7 +232,8 @@ def main():
     for words in [
             "user former: not carried", "key ann-off: not carried", "key former-job: not carried",
             "user admin: renamed", "policy groups, statement 1", "ExpiredObjectAllVersions",
-            "s3:ListenBucketNotification", "--bytes 1073741824", "group retired: not carried"]:
+            "s3:ListenBucketNotification", "--bytes 1073741824", "group retired: not carried",
+            "user suspended: not carried"]:
         assert words in notes, words
     assert s3test.run("gabion", "s3", "apply", "s3.conf") == "Nothing to change.\n"
     check_copy()

@@ -84,9 +84,9 @@ def role(name):
     return f"arn:aws:iam::000000000000:role/{name}"
 
 
-def assume(key, **arguments):
+def assume(key, RoleArn=None, **arguments):
     return key_of(key.name, connect(key, "sts").assume_role(
-        RoleArn=role("any"), RoleSessionName="test", **arguments))
+        RoleArn=RoleArn or role(key.name), RoleSessionName="test", **arguments))
 
 
 def exchange(name, token, endpoint=s3test.ENDPOINT, **arguments):

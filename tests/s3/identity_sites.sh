@@ -44,6 +44,7 @@ transfer() {
 
 up_and_mount
 up_and_mount2 --nodes 1 --shards 1
+admit_mirrors
 gabion volume create /buckets
 dev=$(cluster s3)
 a=$(sed -n 's/.*URL=//p' <<<"$dev")
@@ -62,7 +63,7 @@ has_identities "$a"
 gabion send /buckets --to "$work/stored" >/dev/null
 
 echo "without the secret, no user is copied, and the check names a missing policy"
-gabion2 mirror add "127.0.0.1:$((port + 1)):/buckets" /buckets
+add_mirror2 "127.0.0.1:$((port + 1)):/buckets" /buckets
 transfer one
 [ -z "$(gabion2 s3 user list)" ] || fail "users were copied without the secret"
 gabion2 s3 user add ann >/dev/null
@@ -111,7 +112,7 @@ gabion2 s3 user remove carl
 gabion2 s3 user remove dora
 dora=$(gabion2 s3 user add dora)
 gabion2 snapshot create /buckets after-failover >/dev/null
-gabion mirror add "127.0.0.1:$((port + 17)):/buckets" /buckets
+add_mirror "127.0.0.1:$((port + 17)):/buckets" /buckets
 said=$(GABION_S3_SECRETS='' gabion mirror run --once 2>&1) || fail "$said"
 has_user gabion carl || fail "carl was removed without the secret"
 gabion2 s3 user secret >>"$GABION_S3_SECRETS"
@@ -120,7 +121,7 @@ gabion mirror run --once
 ! has_user gabion carl || fail "carl has survived the failback"
 [[ $said == *"stay valid here"* ]] || fail "no warning without the secret: $said"
 expect 200 "$a" "$dora" GET /
-gabion mirror switch /buckets
+gabion mirror switch /buckets --source-admin "$identities2/admin.pem" --reverse-identity "$work/site-b.pem"
 transfer after-failback
 for site in gabion gabion2; do
     ! has_user $site carl || fail "$site has carl again"

@@ -257,9 +257,11 @@ class Properties(webhooks.TestCase):
         self.check_rows(rows, "send", "COPY", "STRONGER")
 
     def walk_mirror(self, version):
-        self.send(version, "/source", "--cluster", SECOND)
+        self.send(version, "/source", "--cluster", SECOND,
+                  "--identity", os.environ["GABION_SECOND_IDENTITY"])
         self.bucket = "mirrored"
-        gabion("mirror", "add", f"{SECOND}:/source", self.path(), "--plaintext")
+        gabion("mirror", "add", f"{SECOND}:/source", self.path(), "--plaintext",
+               "--source-identity", os.environ["GABION_MIRROR_IDENTITY"])
         gabion("mirror", "run", "--once")
         self.check_refusals("MIRROR", "OBJECT_ACL", errno.EROFS)
         self.check("MIRROR", "prune",

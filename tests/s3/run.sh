@@ -27,7 +27,7 @@ is_ready() {
 gateways=() endpoints=()
 start_gateway() {
     local log=$work/gateway${#gateways[@]}.log
-    "$build/gateway/gabion-s3" --cluster "$GABION_CLUSTER" --listen 127.0.0.1:0 >"$log" 2>&1 &
+    "$build/gateway/gabion-s3" --cluster "$GABION_CLUSTER" --identity "$GABION_IDENTITY" --listen 127.0.0.1:0 >"$log" 2>&1 &
     gateways+=($!)
     loads+=($!)
     wait_until 120 is_ready $! "$log" || fail "a gateway is not ready: $(cat "$log")"
@@ -57,8 +57,8 @@ run_file() {
 export -f run_file
 
 short_form_cluster 3 4
-(umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
-up_and_mount --set-node "keys=$work/data.key"
+mounts_need dir_placement=spread
+up_and_mount
 wait_healthy "at the start"
 
 GABION_CLUSTER=$(seq -s, -f 127.0.0.1:%.0f $((port + 1)) $((port + N_NODES)))

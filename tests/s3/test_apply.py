@@ -110,6 +110,11 @@ class Apply(FileTestCase):
         start = "[user @ann]\n[bucket @first]\nowner = @ann\n"
         allow = '{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}'
         bucket = "[bucket @bad]\nowner = @ann\n"
+        self.bucket = self.new_bucket()
+        self.put("index")
+        (s3test.MOUNTED_BUCKETS / (self.prefix + "file")).touch()
+        self.addCleanup((s3test.MOUNTED_BUCKETS / (self.prefix + "file")).unlink)
+        large = allow.replace("*", "arn:aws:s3:::" + "b" * 19000)
         mistakes = [
             ("[usr bob]", 1, "[user"), ("[user bob] policy = a", 1, "syntax"),
             ("[user a b]", 1, "'a b'"), ("[user @ann]", 1, "already in line 1"),
@@ -136,6 +141,11 @@ class Apply(FileTestCase):
             (bucket + 'lifecycle = {"Rules": [{"Status": "Enabled",\n"Expiry": {"Days": 1}}]}', 4,
              "Expiry"),
             (bucket + "cors = <CORSConfiguration>\n</CORSConfiguration>", 3, "1 to 100 rules"),
+            (bucket + 'lifecycle = {"Rules": [{"Status": "Enabled",\n"Filter": {"Prefix": null}}]}',
+             4, "Prefix is null"),
+            ("[key @job]\nuser = @ann\nsecret_key = ${JOB_SECRET}", 3, "nothing has expanded"),
+            (f"[user @bob]\npath = {s3test.BUCKETS}/{self.bucket}/index", 2, "a file is in"),
+            ("[bucket @file]\nowner = @ann", 1, "a file is in"),
             ("".join(f"[policy p{i}]\n" for i in range(9999)), 9999, "at most 10000 sections")]
         for text, line, words in mistakes:
             with self.subTest(text[:200]):
@@ -143,6 +153,9 @@ class Apply(FileTestCase):
                 self.assertEqual(status, 1, output)
                 self.assertIn(f"team.conf:{3 + line}: ", output)
                 self.assertIn(words, output)
+        users = "".join(f"[user @u{i}]\npolicy = a\n" for i in range(60))
+        self.assertIn("would exceed 1024 KiB",
+                      self.attempt(f'[policy a]\ndocument = {{"Statement": {large}}}\n{users}')[1])
         self.assertNotIn(self.prefix, s3test.gabion("s3", "user", "list"))
         self.assertFalse((s3test.MOUNTED_BUCKETS / (self.prefix + "first")).exists())
 
@@ -211,12 +224,13 @@ class Apply(FileTestCase):
 
 
 class Convert(FileTestCase):
-    def convert(self, files):
+    def convert(self, files, folder=""):
         archive = self.folder / "export.zip"
         with zipfile.ZipFile(archive, "w", zipfile.ZIP_DEFLATED) as export:
             for name, value in files.items():
                 text = value if isinstance(value, str) else json.dumps(value)
-                export.writestr(name.replace("@", self.prefix), text.replace("@", self.prefix))
+                export.writestr(folder + name.replace("@", self.prefix),
+                                text.replace("@", self.prefix))
         return self.command("convert", archive, "--output", self.path)
 
     def test_what_cannot_be_carried_is_named_and_allows_less(self):
@@ -246,10 +260,10 @@ class Convert(FileTestCase):
                 account, "@old": account | {"expiration": "2020-01-01T00:00:00Z"}, "@stray":
                 account | {"parent": "cn=x"}}, "@data/lifecycle.xml":
             f"<LifecycleConfiguration>{rules}</LifecycleConfiguration>", "@data/future.xml":
-            "<A/>"})
+            "<A/>"}, "packed/again/")
         self.assertEqual(status, 0, output)
         for words in [
-                "policy p, statement 2: this Deny now applies without its conditions",
+                "policy p, statement 2: this Deny now applies without a condition",
                 "key @stray: not carried", "key @job, statement 1: this Allow is not carried",
                 "ExpiredObjectAllVersions of lifecycle rule 'kept'",
                 "not carried: lifecycle rule 'odd'", "file @data/future.xml: not carried"]:
@@ -265,11 +279,19 @@ class Convert(FileTestCase):
         self.assertEqual([
             self.status(self.key("ann"), *request)
             for request in (("GET", "/@data"), ("PUT", "/@data/b"))], [200, 403])
+        upload = s3test.request("PUT", f"/{self.prefix}data/c", {"x-amz-acl": "public-read"},
+                                user=self.key("ann"))
+        self.assertEqual([upload.status, self.status(None, "GET", "/@data/c"),
+                          self.status(self.key("ann"), "DELETE", "/@data?publicAccessBlock")],
+                         [200, 403, 403])
+        self.assertEqual((s3test.MOUNTED_BUCKETS / f"{self.prefix}data/c").stat().st_mode & 4, 0)
         rules = self.s3.get_bucket_lifecycle_configuration(Bucket=self.prefix + "data")["Rules"]
         self.assertEqual([rule["ID"] for rule in rules], ["kept"])
 
     def test_a_bad_export_is_refused(self):
         for files, words in [({"notes.txt": ""}, "no export of MinIO"),
+                             ({"users.json": "{}"}, "lost their folders"),
+                             ({"a/old-iam-info.zip": ""}, "another archive"),
                              ({"b/policy.json": " " * (17 << 20)}, "16 MiB"),
                              ({"iam-assets/users.json":
                                '{"a": {"secretKey": "' + SECRET}, "not a valid JSON"),

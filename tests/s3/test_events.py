@@ -367,7 +367,8 @@ class Delivery(webhooks.TestCase):
         self.configure(gateway, hook.rule())
         ahead = self.temporary_directory()
         source = f"{os.environ['GABION_CLUSTER']}:{s3test.BUCKETS}/{self.bucket}"
-        subprocess.run([*self.with_clock(1), s3test.BUILD / "fusefs/gabion-fusefs", source, ahead],
+        subprocess.run([*self.with_clock(1), s3test.BUILD / "fusefs/gabion-fusefs", source, ahead,
+                        "-o", f"nosharecache,identity={os.environ.get('GABION_IDENTITY', 'none')}"],
                        check=True)
         self.addCleanup(subprocess.run, ["fusermount3", "-u", ahead], check=True)
         (self.directory / "old").mkdir()

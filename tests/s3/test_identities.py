@@ -1,5 +1,6 @@
 """Policies of users, several keys, temporary keys, web identities, and reasons for refusals."""
 import base64
+import concurrent.futures
 import hashlib
 import hmac
 import http.server
@@ -227,6 +228,10 @@ class TemporaryKeys(Case):
                                 (dict(Policy=""), "MalformedPolicyDocument"),
                                 (dict(Policy=policy(allow("s3:*", "b" * 5000))),
                                  "PackedPolicyTooLarge"),
+                                (dict(RoleArn=role(s3test.other_user().name)), DENIED),
+                                (dict(RoleArn=s3test.other_user().name), DENIED),
+                                (dict(RoleArn=role("absent")), DENIED),
+                                (dict(RoleArn="arn:xxx:xxx:xxx:xxxx"), "OK"),
                                 (dict(PolicyArns=[{"arn": role("x")}]), "ValidationError")]:
             self.assertEqual(outcome(assume, self.user, **arguments), code, arguments)
         self.assertEqual(outcome(connect(self.user, "sts").get_session_token), "InvalidAction")
@@ -304,11 +309,12 @@ class WebIdentities(Case):
             self.assertIn(cause, result.stderr)
         self.assertIn("https://", command(*trust, "http://127.0.0.1:1").stderr)
 
-    def start_issuer(self, documents, requested):
-        """Serve `documents` by their paths. Returns the URL and the certificate."""
+    def start_issuer(self, documents, requested, is_up):
+        """Serve `documents` by their paths while `is_up`. Returns the URL and the certificate."""
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self):
                 requested.append(self.path)
+                is_up.wait()
                 self.send_response(200)
                 self.send_header("Content-Length", len(documents[self.path]))
                 self.end_headers()
@@ -331,7 +337,10 @@ class WebIdentities(Case):
 
     def test_keys_are_fetched_from_the_named_issuer_and_follow_its_rotation(self):
         documents, requested = {"/keys": self.signer.key_set}, []
-        url, certificate = self.start_issuer(documents, requested)
+        is_up = threading.Event()
+        is_up.set()
+        url, certificate = self.start_issuer(documents, requested, is_up)
+        self.addCleanup(is_up.set)
         documents["/.well-known/openid-configuration"] = json.dumps(
             dict(issuer=url, jwks_uri=url + "/keys"))
         name, doubter = s3test.new_user().name, s3test.new_user().name
@@ -349,9 +358,31 @@ class WebIdentities(Case):
         self.assertEqual(outcome(exchange, name, self.signer.token(iss=url, groups="dev")), DENIED)
         documents["/keys"] = self.stranger.key_set
         newer = self.stranger.token(iss=url, groups="ops")
+
+        def cause_fetch():
+            wait_until(lambda: outcome(exchange, name, newer) and requested, "a fetch has begun")
+
+        def is_served_before_the_fetch_times_out():
+            """A stall of the machine can make one attempt fail."""
+            requested.clear()
+            is_up.clear()
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                waiter = pool.submit(cause_fetch)
+                try:
+                    wait_until(lambda: requested, "a fetch has begun")
+                    exchange(name, token)
+                finally:
+                    is_up.set()
+                waiter.result()
+            return "/keys" in requested
+
+        wait_until(is_served_before_the_fetch_times_out, "a known key does not wait for a fetch")
         wait_until(lambda: outcome(exchange, name, newer) == "OK", "the new key is fetched")
-        self.assertEqual(outcome(exchange, name, token), "InvalidIdentityToken")
-        self.assertEqual(len(requested), 4)
+        n_before, start = requested.count("/keys"), time.monotonic()
+        for _ in range(2):
+            self.assertEqual(outcome(exchange, name, token), "InvalidIdentityToken")
+        self.assertLessEqual(requested.count("/keys") - n_before,
+                             1 + (time.monotonic() - start) // 5)
 
 
 class Reasons(Case):

@@ -164,6 +164,7 @@ class Model(s3test.TestCase):
         """A file that returns from behind a delete marker undoes it; the model omits that."""
         sources = [name for name, file in self.current.items()
                    if is_confined(name) == is_confined(key)
+                   and (file.is_encrypted or not is_protected(key))
                    and all(file.id != other.id for other in self.versions(key))]
         if sources:
             source = self.random.choice(sources)

@@ -147,7 +147,7 @@ class Restore(s3test.TestCase):
         new = self.put(keys[1], b"new", ObjectLockLegalHoldStatus="ON")["VersionId"]
         self.s3.put_object_legal_hold(Bucket=self.bucket, Key=keys[2], LegalHold={"Status": "ON"})
         self.s3.delete_object(Bucket=self.bucket, Key=keys[2])
-        with self.assertRaisesRegex(AssertionError, "with 1: .*/versions/"):
+        with self.assertRaisesRegex(AssertionError, "(?s)with 1: .*/versions/"):
             s3test.gabion("snapshot", "rollback", f"{directory}@s")
         for name in os.listdir(directory / ".snapshots"):
             s3test.gabion("snapshot", "delete", f"{directory}@{name}")

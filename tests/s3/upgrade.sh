@@ -13,6 +13,8 @@ GABION_CLUSTER=$(seq -s, -f 127.0.0.1:%.0f $((port + 1)) $((port + N_NODES)))
 export GABION_CLUSTER GABION_S3_ENDPOINTS='' GABION_S3_MOUNT=$mnt GABION_S3_STATE=$work/state
 
 # That release does not log every migration, which up_and_mount would wait for.
+build=$old cluster init
+drop_keys
 build=$old cluster up >/dev/null
 wait_until 120 shards_have_level 2 || fail "the old feature level does not rise"
 build=$old wait_healthy "the old release"

@@ -49,12 +49,24 @@ MUST_CHECK int conversion_take_json(struct conversion *conversion,
 const char *conversion_member(const json_t *object, const char *name);
 
 /* Rewrite the policy of `bucket`, or with NULL one for users, so that it means
- * to Gabion what it meant to MinIO. `label` names it in notes. Returns NULL if
- * nothing remains of it. */
+ * to Gabion what it meant to MinIO. `is_for_key` is set if a service account
+ * embeds it. `label` names it in notes. Returns NULL if nothing remains. */
 json_t *conversion_rewrite_policy(struct conversion *conversion,
                                   json_t *policy,
                                   const char *bucket,
+                                  bool is_for_key,
                                   const char *label);
+
+/* Whether a text has only variables that both servers replace alike. */
+bool conversion_knows_variables(const char *text);
+
+/* Remove from a statement the conditions that are not known to mean the same on
+ * both servers, and return their names, or "". The caller must drop an Allow
+ * that has lost one. The statement's actions must be rewritten already. */
+const char *conversion_rewrite_conditions(struct conversion *conversion,
+                                          json_t *statement,
+                                          bool is_allow,
+                                          const char *label);
 
 /* Add the line "KEY = POLICY" to the file, with a line for each statement. */
 void conversion_write_policy(struct conversion *conversion,

@@ -267,7 +267,7 @@ static int add_policy(struct old_bucket *bucket)
         return rc;
     }
     policy = conversion_rewrite_policy(
-        conversion, policy, bucket->name,
+        conversion, policy, bucket->name, false,
         arena_printf(bucket->arena, "bucket %s", bucket->name));
     if (policy != NULL &&
         strlen(document_print(bucket->arena, policy, JSON_COMPACT)) >
@@ -312,7 +312,9 @@ static int add_bucket(struct conversion *conversion, const char *name)
                         defect);
         return 0;
     }
-    text_printf(bucket.text, "\n[bucket %s]\n", name);
+    text_printf(bucket.text,
+                "\n[bucket %s]\npublic_access_block = IgnorePublicAcls\n",
+                name);
     for (size_t i = 0; i < sizeof xml_settings / sizeof *xml_settings; i++) {
         const char *path = path_of(&bucket, xml_settings[i].file);
         const char *text = conversion_take(conversion, path);
@@ -357,6 +359,10 @@ int conversion_add_buckets(struct conversion *conversion)
         conversion_note(conversion,
                         "all buckets: not carried, because no export of 'mc "
                         "admin cluster bucket' has any");
+    } else {
+        conversion_note(conversion,
+                        "all buckets: public ACLs are ignored as in MinIO, but "
+                        "not in buckets that are created later");
     }
     json_object_foreach (names, name, value) {
         rc = rc != 0 ? rc : add_bucket(conversion, name);

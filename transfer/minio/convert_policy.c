@@ -2,14 +2,14 @@
  *
  * - It authorizes most requests for versions by the actions for current
  *   objects.
- * - In a user's policy, the resource "BUCKET/" with a star also matches the
- *   bucket itself.
+ * - In a user's policy, it matches a request for a bucket as "BUCKET/".
  * - It applies a bucket's policy only to anonymous requests.
- * - It has further actions, condition keys and variables.
+ * - It has further actions and variables, and other values for conditions.
+ * - No action lets a user set an ACL that shares anything.
  *
  * Each statement is rewritten for that, and then checked by the gateway's
- * parser. If that refuses an Allow, it is dropped. A Deny is widened instead.
- */
+ * parser. A part that is not known to mean the same narrows an Allow or drops
+ * it, widens a Deny, and gets a note. */
 #include <string.h>
 
 #include "gateway/access/action.h"
@@ -20,14 +20,38 @@
 
 #define S3_ARN "arn:aws:s3:::"
 
-/* MinIO decides by the first action where Gabion decides by the second. */
-static const char *const implied[][2] = {
-    { "s3:GetObject", "s3:GetObjectVersion" },
-    { "s3:DeleteObject", "s3:DeleteObjectVersion" },
-    { "s3:ListBucket", "s3:ListBucketVersions" },
-    { "s3:GetObjectTagging", "s3:GetObjectVersionTagging" },
-    { "s3:PutObjectTagging", "s3:PutObjectVersionTagging" },
-    { "s3:DeleteObjectTagging", "s3:DeleteObjectVersionTagging" },
+/* How an action of the gateway depends on the one that decides in MinIO. */
+enum dependence {
+    FOLLOWS,      /* MinIO's action allows it, and its own does not */
+    ALSO_FOLLOWS, /* either action allows it */
+    NEEDS,        /* its own action allows it only together with MinIO's */
+    IS_DENIED_BY, /* only a Deny of MinIO's action carries over */
+};
+
+static const struct relative {
+    const char *action;
+    enum dependence dependence;
+    const char *decider;
+} relatives[] = {
+    { "s3:GetObjectVersion", FOLLOWS, "s3:GetObject" },
+    { "s3:DeleteObjectVersion", FOLLOWS, "s3:DeleteObject" },
+    { "s3:GetObjectVersionTagging", FOLLOWS, "s3:GetObjectTagging" },
+    { "s3:PutObjectVersionTagging", FOLLOWS, "s3:PutObjectTagging" },
+    { "s3:DeleteObjectVersionTagging", FOLLOWS, "s3:DeleteObjectTagging" },
+    { "s3:ListBucketVersions", ALSO_FOLLOWS, "s3:ListBucket" },
+    { "s3:GetObjectAttributes", NEEDS, "s3:GetObject" },
+    { "s3:GetObjectVersionAttributes", NEEDS, "s3:GetObject" },
+    { "s3:GetBucketAcl", IS_DENIED_BY, "s3:GetBucketPolicy" },
+};
+
+/* With these, a user could publish objects in a way that MinIO lacks. */
+static const char *const sharing_actions[] = {
+    "s3:PutObjectAcl",
+    "s3:PutObjectVersionAcl",
+    "s3:PutBucketAcl",
+    "s3:PutBucketPublicAccessBlock",
+    "s3:PutBucketOwnershipControls",
+    NULL,
 };
 
 /* One statement. The pointers are borrowed, or belong to the arena. */
@@ -35,6 +59,7 @@ struct rewrite {
     struct conversion *conversion;
     struct arena *arena;
     const char *bucket; /* NULL: the policy is for users */
+    bool is_for_key;    /* a service account embeds the policy */
     const char *label;
     json_t *statement; /* a copy */
     bool is_allow;
@@ -56,26 +81,105 @@ static bool has_match(const json_t *patterns, const char *action)
     return false;
 }
 
-static void add_implied(const struct rewrite *rewrite, json_t *actions)
+static bool has_text(const json_t *array, const char *text)
+{
+    for (size_t i = 0; i < json_array_size(array); i++) {
+        const char *item = json_string_value(json_array_get(array, i));
+
+        if (item != NULL && strcmp(item, text) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether a further item in an element, such as NotAction, would allow more. */
+static bool is_permissive(const struct rewrite *rewrite, const char *member)
+{
+    return rewrite->is_allow != text_starts_with(member, "Not");
+}
+
+/* Before a user deletes a version, MinIO also looks for a Deny of that action.
+ * Its newest releases demand an Allow of it from a service account's policy. */
+static bool is_checked_too(const struct rewrite *rewrite, const char *action)
+{
+    return strcmp(action, "s3:DeleteObjectVersion") == 0 &&
+           rewrite->bucket == NULL &&
+           (!rewrite->is_allow || rewrite->is_for_key);
+}
+
+/* For a list whose items allow more. */
+static void permit_relative(const struct rewrite *rewrite,
+                            const struct relative *relative,
+                            json_t *actions)
+{
+    enum dependence dependence = relative->dependence;
+
+    if (has_match(actions, relative->decider)) {
+        if ((dependence != FOLLOWS && dependence != ALSO_FOLLOWS) ||
+            has_match(actions, relative->action)) {
+            return;
+        }
+        if (!is_checked_too(rewrite, relative->action)) {
+            (void)json_array_append_new(actions, json_string(relative->action));
+        } else if (rewrite->is_allow) {
+            conversion_note(rewrite->conversion,
+                            "%s: it does not allow %s, which older releases of "
+                            "MinIO included in %s",
+                            rewrite->label, relative->action,
+                            relative->decider);
+        }
+        return;
+    }
+    for (size_t i = json_array_size(actions);
+         i-- > 0 && (dependence == FOLLOWS || dependence == NEEDS);) {
+        const char *pattern = json_string_value(json_array_get(actions, i));
+
+        if (wildcard_match_any_case(pattern, relative->action)) {
+            conversion_note(
+                rewrite->conversion,
+                "%s: not carried: %s, because MinIO allows %s only with %s",
+                rewrite->label, pattern, relative->action, relative->decider);
+            (void)json_array_remove(actions, i);
+        }
+    }
+}
+
+/* For a list whose items allow less. */
+static void restrict_relative(const struct rewrite *rewrite,
+                              const struct relative *relative,
+                              json_t *actions)
+{
+    bool has_action = has_match(actions, relative->action);
+
+    if (has_action == has_match(actions, relative->decider)) {
+        return;
+    }
+    if (!has_action) {
+        (void)json_array_append_new(actions, json_string(relative->action));
+    }
+    if (relative->dependence == ALSO_FOLLOWS ||
+        (has_action && relative->dependence == FOLLOWS)) {
+        conversion_note(rewrite->conversion,
+                        "%s: %s is now refused, which MinIO may have allowed",
+                        rewrite->label, relative->action);
+    }
+}
+
+static void rewrite_relatives(const struct rewrite *rewrite,
+                              const char *member,
+                              json_t *actions)
 {
     /* MinIO has this one rule in the other direction. */
-    if (has_match(actions, implied[0][1]) &&
-        !has_match(actions, implied[0][0])) {
-        (void)json_array_append_new(actions, json_string(implied[0][0]));
+    if (has_text(actions, "s3:GetObjectVersion") &&
+        !has_match(actions, "s3:GetObject")) {
+        (void)json_array_append_new(actions, json_string("s3:GetObject"));
     }
-    for (size_t i = 0; i < sizeof implied / sizeof *implied; i++) {
-        bool has_plain = has_match(actions, implied[i][0]);
-
-        if (has_plain == has_match(actions, implied[i][1])) {
-            continue;
-        }
-        if (has_plain) {
-            (void)json_array_append_new(actions, json_string(implied[i][1]));
+    for (size_t i = 0; i < sizeof relatives / sizeof *relatives; i++) {
+        if (is_permissive(rewrite, member)) {
+            permit_relative(rewrite, &relatives[i], actions);
         } else {
-            conversion_note(rewrite->conversion,
-                            "%s: %s alone now decides on versions, where MinIO "
-                            "also consulted %s",
-                            rewrite->label, implied[i][1], implied[i][0]);
+            restrict_relative(rewrite, &relatives[i], actions);
         }
     }
 }
@@ -103,6 +207,14 @@ static bool rewrite_actions(const struct rewrite *rewrite)
 
         if (action != NULL && is_carried(rewrite, action)) {
             (void)json_array_append(actions, json_array_get(old, i));
+        } else if (action != NULL && !is_permissive(rewrite, member) &&
+                   wildcard_match_any_case(action, "s3:DeleteBucketCors")) {
+            (void)json_array_append_new(actions,
+                                        json_string("s3:PutBucketCORS"));
+            conversion_note(rewrite->conversion,
+                            "%s: s3:PutBucketCORS is now refused, because it "
+                            "also deletes the rules",
+                            rewrite->label);
         } else {
             text_printf(&lost, "%s%s", lost.size > 0 ? ", " : "",
                         action != NULL ? action
@@ -113,89 +225,144 @@ static bool rewrite_actions(const struct rewrite *rewrite)
         conversion_note(rewrite->conversion, "%s: not carried: %s",
                         rewrite->label, text_get(&lost));
     }
-    if (json_array_size(actions) == 0 && is_negated && lost.size > 0) {
+    rewrite_relatives(rewrite, member, actions);
+    if (json_array_size(actions) == 0 && is_negated &&
+        (json_array_size(old) > 0 || !rewrite->is_allow)) {
         (void)json_object_del(rewrite->statement, member);
         return json_object_set_new(rewrite->statement, "Action",
-                                   json_string("s3:*")) == 0;
+                                   json_pack("[s]", "s3:*")) == 0;
     }
-    add_implied(rewrite, actions);
     (void)json_object_set(rewrite->statement, member, actions);
     return json_array_size(actions) > 0;
 }
 
-static bool has_text(const json_t *array, const char *text)
+static void add_once(json_t *array, const char *text)
 {
-    for (size_t i = 0; i < json_array_size(array); i++) {
-        const char *item = json_string_value(json_array_get(array, i));
-
-        if (item != NULL && strcmp(item, text) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* A star inside a bucket's name also matches the slashes of keys, so the ARN of
- * such buckets cannot be added without adding keys. */
-static void add_buckets(const struct rewrite *rewrite, const char *member)
-{
-    json_t *arns = document_list(rewrite->arena,
-                                 json_object_get(rewrite->statement, member));
-
-    for (size_t i = 0, n = json_array_size(arns); i < n; i++) {
-        const char *arn = json_string_value(json_array_get(arns, i));
-        size_t length = arn != NULL ? strcspn(arn, "/") : 0;
-        const char *bucket =
-            arena_copy(rewrite->arena, arn != NULL ? arn : "", length);
-
-        if (length == 0 ||
-            (arn[length] != '\0' && strcmp(arn + length, "/*") != 0)) {
-            continue;
-        }
-        if (strpbrk(bucket, "*?") != NULL && bucket[length - 1] != '*') {
-            conversion_note(rewrite->conversion,
-                            "%s: check %s, which MinIO matches differently "
-                            "against the names of buckets",
-                            rewrite->label, arn);
-            if (rewrite->is_allow == (strcmp(member, "Resource") == 0)) {
-                continue;
-            }
-        }
-        if (!has_text(arns, bucket)) {
-            (void)json_array_append_new(arns, json_string(bucket));
-            (void)json_object_set(rewrite->statement, member, arns);
-        }
+    if (!has_text(array, text)) {
+        (void)json_array_append_new(array, json_string(text));
     }
 }
 
-/* A public Allow gives users only what they could have without a signature, and
- * stays in the form that `mc anonymous` recognizes. But a Deny would take their
- * own rights, and an Allow without that Deny would give them more than the
- * public has. So with a Deny, all statements are limited to anonymous requests.
+/* Add to `arns` what a pattern of a user's policy means to MinIO, for which a
+ * bucket is "BUCKET/". Unless the bucket's part is a name, or ends in a star
+ * and has no '?', no pattern of the gateway matches exactly the same buckets.
  */
-static void spare_users(struct conversion *conversion,
-                        const json_t *statements,
-                        const char *label)
+static void add_resource(const struct rewrite *rewrite,
+                         bool is_permitted,
+                         const char *arn,
+                         json_t *arns)
 {
-    json_t *addition =
-        document_keep(conversion->arena,
-                      json_pack("{s:{s:{s:s}}}", "Condition", "StringEquals",
-                                "aws:PrincipalType", "Anonymous"));
-    size_t n = json_array_size(statements);
-    bool has_denial = false;
+    size_t length = strcspn(arn, "/");
+    char *bucket = arena_copy(rewrite->arena, arn, length);
+    const char *rest = arn + length;
+    const char *star = strchr(bucket, '*');
+    bool has_slash = *rest != '\0';
 
-    for (size_t i = 0; i < n; i++) {
-        has_denial = has_denial || !is_allow(json_array_get(statements, i));
+    if (has_slash && rest[1 + strspn(rest + 1, "*")] != '\0') {
+        add_once(arns, arn); /* it matches no bucket */
+        return;
     }
-    for (size_t i = 0; i < n && has_denial; i++) {
+    /* Without the slash, what follows an earlier star would match in keys. */
+    if (strchr(bucket, '?') == NULL &&
+        (star == NULL || (bucket[length - 1] == '*' && strcmp(rest, "/") != 0 &&
+                          (!has_slash || star[strspn(star, "*")] == '\0')))) {
+        add_once(arns, arn);
+        add_once(arns, bucket);
+        return;
+    }
+    conversion_note(rewrite->conversion,
+                    "%s: %s now allows less, because MinIO matches it "
+                    "differently against the names of buckets",
+                    rewrite->label, arn);
+    if (has_slash || !is_permitted) {
+        add_once(arns, arn);
+    }
+    if (is_permitted) {
+        return;
+    }
+    add_once(arns, bucket);
+    while (length > 0 && bucket[length - 1] == '*') {
+        length--;
+    }
+    if (!has_slash && length > strlen(S3_ARN "?") &&
+        bucket[length - 1] == '?') {
+        bucket[length - 1] = '\0'; /* it can stand for the slash */
+        add_once(arns, bucket);
+    }
+}
+
+/* Returns a resource that is not known to mean the same, or NULL. */
+static const char *rewrite_resources(const struct rewrite *rewrite,
+                                     const char *member)
+{
+    json_t *given = json_object_get(rewrite->statement, member);
+    const json_t *old = document_list(rewrite->arena, given);
+    json_t *arns = document_keep(rewrite->arena, json_array());
+
+    for (size_t i = 0; i < json_array_size(old); i++) {
+        const char *arn = json_string_value(json_array_get(old, i));
+
+        if (arn == NULL || !conversion_knows_variables(arn) ||
+            (strcmp(arn, "*") != 0 && !text_starts_with(arn, S3_ARN)) ||
+            (rewrite->bucket != NULL && strstr(arn, "${") != NULL)) {
+            return arn != NULL ? arena_strdup(rewrite->arena, arn)
+                               : "that is no string";
+        }
+        if (rewrite->bucket == NULL) {
+            add_resource(rewrite, is_permissive(rewrite, member), arn, arns);
+        } else {
+            add_once(arns, arn);
+        }
+        /* MinIO also compares a key without its final slash. */
+        if (!is_permissive(rewrite, member) && strchr(arn, '/') != NULL &&
+            strpbrk(arn, "*?") == NULL && arn[strlen(arn) - 1] != '/') {
+            add_once(arns, arena_printf(rewrite->arena, "%s/", arn));
+        }
+    }
+    if (given != NULL) {
+        (void)json_object_set(rewrite->statement, member, arns);
+    }
+    return NULL;
+}
+
+/* MinIO applies a bucket's policy to no user. */
+static void spare_users(struct arena *arena, const json_t *statements)
+{
+    json_t *addition = document_keep(
+        arena, json_pack("{s:{s:{s:s}}}", "Condition", "StringEquals",
+                         "aws:PrincipalType", "Anonymous"));
+
+    for (size_t i = 0; i < json_array_size(statements); i++) {
         (void)json_object_update_recursive(json_array_get(statements, i),
                                            addition);
     }
-    if (n > 0 && !has_denial) {
-        conversion_note(conversion,
-                        "%s: what its policy allows to anonymous requests is "
-                        "now also allowed to users",
-                        label);
+}
+
+/* Append a Deny of the `sharing_actions` that some statement allows. */
+static void deny_sharing(struct arena *arena,
+                         json_t *statements,
+                         const char *bucket)
+{
+    json_t *denied = document_keep(arena, json_array());
+
+    for (size_t i = 0; i < json_array_size(statements); i++) {
+        const json_t *statement = json_array_get(statements, i);
+        const json_t *actions = json_object_get(statement, "Action");
+        const json_t *others = json_object_get(statement, "NotAction");
+
+        for (size_t j = 0; is_allow(statement) && sharing_actions[j] != NULL;
+             j++) {
+            if (actions != NULL ? has_match(actions, sharing_actions[j])
+                                : !has_match(others, sharing_actions[j])) {
+                add_once(denied, sharing_actions[j]);
+            }
+        }
+    }
+    if (json_array_size(denied) > 0) {
+        (void)json_array_append_new(
+            statements, json_pack("{s:s, s:s*, s:O, s:s}", "Effect", "Deny",
+                                  "Principal", bucket != NULL ? "*" : NULL,
+                                  "Action", denied, "Resource", "*"));
     }
 }
 
@@ -245,6 +412,12 @@ static json_t *deny_all(struct arena *arena, const char *bucket)
                                    "Action", "s3:*", "Resource", "*"));
 }
 
+static void apply_to_all_resources(const struct rewrite *rewrite)
+{
+    (void)json_object_del(rewrite->statement, "NotResource");
+    (void)json_object_set_new(rewrite->statement, "Resource", json_string("*"));
+}
+
 static void widen_denial(struct rewrite *rewrite, const char *reason)
 {
     const char *scope = "without its conditions";
@@ -252,9 +425,7 @@ static void widen_denial(struct rewrite *rewrite, const char *reason)
     (void)json_object_del(rewrite->statement, "Condition");
     if (!is_valid(rewrite, NULL)) {
         scope = "to all resources, and without conditions";
-        (void)json_object_del(rewrite->statement, "NotResource");
-        (void)json_object_set_new(rewrite->statement, "Resource",
-                                  json_string("*"));
+        apply_to_all_resources(rewrite);
     }
     if (!is_valid(rewrite, NULL)) {
         scope = "to everything";
@@ -264,25 +435,66 @@ static void widen_denial(struct rewrite *rewrite, const char *reason)
                     rewrite->label, scope, reason);
 }
 
+static bool drop_allow(const struct rewrite *rewrite, const char *reason)
+{
+    conversion_note(rewrite->conversion, "%s: this Allow is not carried (%s)",
+                    rewrite->label, reason);
+    return false;
+}
+
+/* Report a part that is not known to mean the same. A Deny then applies in the
+ * wider `scope`. Returns false if the statement is dropped. */
+static bool note_unknown(const struct rewrite *rewrite,
+                         const char *part,
+                         const char *scope)
+{
+    const char *reason =
+        arena_printf(rewrite->arena, "Gabion has no equivalent of %s", part);
+
+    if (rewrite->is_allow) {
+        return drop_allow(rewrite, reason);
+    }
+    conversion_note(rewrite->conversion, "%s: this Deny now applies %s (%s)",
+                    rewrite->label, scope, reason);
+    return true;
+}
+
 /* Returns false if the statement is dropped. */
 static bool rewrite_statement(struct rewrite *rewrite)
 {
+    const char *unknown;
     struct errmsg why;
 
+    if (!json_is_object(rewrite->statement)) {
+        widen_denial(rewrite, "it is malformed");
+        return true;
+    }
     if ((rewrite->bucket != NULL && !check_principal(rewrite)) ||
         !rewrite_actions(rewrite)) {
         return false;
     }
-    if (rewrite->bucket == NULL) {
-        add_buckets(rewrite, "Resource");
-        add_buckets(rewrite, "NotResource");
+    unknown = rewrite_resources(rewrite, "Resource");
+    unknown =
+        unknown != NULL ? unknown : rewrite_resources(rewrite, "NotResource");
+    if (unknown != NULL) {
+        apply_to_all_resources(rewrite);
+        if (!note_unknown(
+                rewrite,
+                arena_printf(rewrite->arena, "the resource %s", unknown),
+                "to all resources")) {
+            return false;
+        }
+    }
+    unknown =
+        conversion_rewrite_conditions(rewrite->conversion, rewrite->statement,
+                                      rewrite->is_allow, rewrite->label);
+    if (*unknown != '\0' &&
+        !note_unknown(rewrite, unknown, "without a condition")) {
+        return false;
     }
     if (!is_valid(rewrite, &why)) {
         if (rewrite->is_allow) {
-            conversion_note(rewrite->conversion,
-                            "%s: this Allow is not carried (%s)",
-                            rewrite->label, why.text);
-            return false;
+            return drop_allow(rewrite, why.text);
         }
         widen_denial(rewrite, why.text);
     }
@@ -292,6 +504,7 @@ static bool rewrite_statement(struct rewrite *rewrite)
 json_t *conversion_rewrite_policy(struct conversion *conversion,
                                   json_t *policy,
                                   const char *bucket,
+                                  bool is_for_key,
                                   const char *label)
 {
     struct arena *arena = conversion->arena;
@@ -312,6 +525,7 @@ json_t *conversion_rewrite_policy(struct conversion *conversion,
             .conversion = conversion,
             .arena = arena,
             .bucket = bucket,
+            .is_for_key = is_for_key,
             .label = arena_printf(arena, "%s, statement %zu", label, i + 1),
             .statement =
                 document_keep(arena, json_deep_copy(json_array_get(old, i))),
@@ -322,8 +536,9 @@ json_t *conversion_rewrite_policy(struct conversion *conversion,
             (void)json_array_append(statements, rewrite.statement);
         }
     }
+    deny_sharing(arena, statements, bucket);
     if (bucket != NULL) {
-        spare_users(conversion, statements, label);
+        spare_users(arena, statements);
     }
     return json_array_size(statements) > 0 ? new_policy(arena, statements)
                                            : NULL;

@@ -10,6 +10,7 @@
 #include "cluster/map/cluster_s3.h"
 #include "common/config.h"
 #include "common/tls/role.h"
+#include "ctl/identity/s3_user.h"
 #include "ctl/server/server_tasks.h"
 
 #include "gateway/protocol/date.h"
@@ -36,6 +37,8 @@ struct iam {
     json_t *sizes;    /* the name of a written policy: its size */
     json_t *sections; /* a policy's label: its section, or "" if it is empty */
     json_t *memberships; /* MinIO's name of a user: the array of its groups */
+    json_t
+        *locked_out; /* MinIO's name of a user: a disabled group that has it */
 };
 
 /* The policies of one user or key. */
@@ -79,7 +82,8 @@ static const char *choose_name(struct arena *arena,
 /* ---------------------------------------------------------------- policies */
 
 /* Replace the variables for the user's name by `name`. Returns `policy` itself
- * if it has none. Syntax in the name makes an unknown variable. */
+ * if it has none. Syntax in the name makes an unknown variable. Conditions on
+ * the name get an unknown key, because they would see the new name. */
 static json_t *fill_in_name(struct arena *arena,
                             json_t *policy,
                             const char *name)
@@ -88,7 +92,7 @@ static json_t *fill_in_name(struct arena *arena,
     struct text text = { .arena = arena };
     json_t *filled;
 
-    if (strstr(rest, "${aws:user") == NULL) {
+    if (strstr(rest, "aws:user") == NULL) {
         return policy;
     }
     for (const char *c = name; *c != '\0'; c++) {
@@ -102,24 +106,32 @@ static json_t *fill_in_name(struct arena *arena,
             text_starts_with(rest, "${aws:userid}")) {
             text_add(&text, name);
             rest = strchr(rest, '}') + 1;
+        } else if (text_starts_with(rest, "\"aws:username\":") ||
+                   text_starts_with(rest, "\"aws:userid\":")) {
+            text_add(&text, "\"the name of a renamed user");
+            rest = strchr(rest + 1, '"');
         } else {
             text_add_char(&text, *rest++);
         }
     }
     filled = json_loads(text_get(&text), JSON_DECODE_ANY, NULL);
-    return document_keep(arena, filled != NULL ? filled : json_object());
+    /* A statement that is no object becomes a Deny of everything. */
+    return document_keep(
+        arena, filled != NULL ? filled : json_pack("{s:n}", "Statement"));
 }
 
 /* Write the section of a policy, and return its name, or "" if it is empty. */
 static const char *write_policy(struct iam *iam,
                                 const char *wanted,
                                 json_t *policy,
+                                bool is_for_key,
                                 const char *label)
 {
     struct conversion *conversion = iam->conversion;
     const char *name;
 
-    policy = conversion_rewrite_policy(conversion, policy, NULL, label);
+    policy =
+        conversion_rewrite_policy(conversion, policy, NULL, is_for_key, label);
     if (policy == NULL) {
         return "";
     }
@@ -154,7 +166,8 @@ static void grant_policy(struct iam *iam,
     if (json_object_get(iam->sections, label) == NULL) {
         (void)json_object_set_new(
             iam->sections, label,
-            json_string(write_policy(iam, name, filled, label)));
+            json_string(write_policy(iam, name, filled,
+                                     strcmp(kind, "key") == 0, label)));
     }
     section = conversion_member(iam->sections, label);
     if (*section != '\0' && json_object_get(grant->sections, section) == NULL) {
@@ -242,6 +255,9 @@ static bool write_key(struct iam *iam,
             "an access key has 3 to 64 letters, digits and characters of -_.@";
     } else if (!access_key_is_secret(pair.secret)) {
         reason = "a secret key has 8 to 128 printable ASCII characters";
+    } else if (s3_user_has_variable(pair.secret)) {
+        reason =
+            "its secret key looks like a variable that nothing has expanded";
     } else if (json_object_get(iam->key_ids, pair.id) != NULL) {
         reason = "the export has it twice";
     } else if (n_keys == CLUSTER_S3_KEYS_MAX) {
@@ -295,7 +311,9 @@ static const char *find_obstacle(const struct iam *iam, const json_t *account)
         return NULL;
     }
     if (json_object_get(iam->users, parent) != NULL) {
-        return arena_printf(arena, "its parent %s is disabled", parent);
+        return arena_printf(
+            arena, "its parent %s is disabled, or is in a disabled group",
+            parent);
     }
     return arena_printf(arena,
                         "its parent %s is from LDAP or OpenID, or is the root "
@@ -349,14 +367,15 @@ static void add_account(struct iam *iam, const char *id, const json_t *account)
 
 /* ------------------------------------------------------------------- users */
 
+/* MinIO refuses all requests of the members of a disabled group, whatever other
+ * policies they have. */
 static void read_groups(struct iam *iam)
 {
     const char *name;
     json_t *group;
 
     json_object_foreach (iam->groups, name, group) {
-        const json_t *members =
-            is_enabled(group) ? json_object_get(group, "members") : NULL;
+        const json_t *members = json_object_get(group, "members");
 
         conversion_note(
             iam->conversion, "group %s: %s", name,
@@ -366,6 +385,10 @@ static void read_groups(struct iam *iam)
         for (size_t i = 0; i < json_array_size(members); i++) {
             const char *member = json_string_value(json_array_get(members, i));
 
+            if (!is_enabled(group)) {
+                (void)json_object_set_new(iam->locked_out, member,
+                                          json_string(name));
+            }
             if (member != NULL &&
                 json_object_get(iam->memberships, member) == NULL) {
                 (void)json_object_set_new(iam->memberships, member,
@@ -392,12 +415,16 @@ static void add_user(struct iam *iam, const char *old_name, const json_t *user)
                         old_name);
         return;
     }
-    if (strcmp(name, old_name) != 0) {
-        grant.renamed = old_name;
+    if (json_object_get(iam->locked_out, old_name) != NULL) {
         conversion_note(
             conversion,
-            "user %s: renamed to %s, which conditions on aws:username now see",
-            old_name, name);
+            "user %s: not carried, because its group %s is disabled", old_name,
+            conversion_member(iam->locked_out, old_name));
+        return;
+    }
+    if (strcmp(name, old_name) != 0) {
+        grant.renamed = old_name;
+        conversion_note(conversion, "user %s: renamed to %s", old_name, name);
     }
     (void)json_object_set_new(iam->names, old_name, json_string(name));
     (void)json_object_set_new(iam->n_keys, name, json_integer(0));
@@ -448,10 +475,10 @@ static int read_export(struct iam *iam)
         { "iam-assets/group_mappings.json", &iam->group_policies },
         { "iam-assets/stsuser_mappings.json", &iam->sts_policies },
     };
-    json_t **const tables[] = {
-        &iam->names, &iam->n_keys,   &iam->key_ids,
-        &iam->sizes, &iam->sections, &iam->memberships
-    };
+    json_t **const tables[] = { &iam->names,     &iam->n_keys,
+                                &iam->key_ids,   &iam->sizes,
+                                &iam->sections,  &iam->memberships,
+                                &iam->locked_out };
     int rc = 0;
 
     for (size_t i = 0; i < sizeof tables / sizeof *tables; i++) {
@@ -474,6 +501,22 @@ static int read_export(struct iam *iam)
     return rc;
 }
 
+/* What differs whatever the export has. */
+static const char *const differences[] = {
+    "root user: the export lacks its key pair, and the settings for LDAP and "
+    "OpenID",
+    "all users: ListBuckets returns an empty list where MinIO refuses it",
+    "all users: a missing key gets 403 instead of 404 unless the user may list "
+    "it",
+    "all users: s3:PutObject includes aborting the user's own uploads and "
+    "listing their parts, and s3:GetObject includes GetObjectAttributes",
+    "all users: reading an ACL needs its own action instead of "
+    "s3:GetBucketPolicy",
+    "all users: setting an ACL is refused, and so is an upload with an ACL "
+    "that its bucket does not ignore",
+    "all users: a Deny of s3:PutObjectTagging also refuses uploads with tags",
+};
+
 int conversion_add_users(struct conversion *conversion)
 {
     struct iam iam = { .conversion = conversion };
@@ -489,15 +532,9 @@ int conversion_add_users(struct conversion *conversion)
                                     "of 'mc admin cluster iam' was given");
         return 0;
     }
-    conversion_note(conversion, "root user: the export lacks its key pair, and "
-                                "the settings for LDAP and OpenID");
-    conversion_note(
-        conversion,
-        "all users: ListBuckets returns an empty list where MinIO refuses it");
-    conversion_note(conversion, "all users: a missing key gets 403 instead of "
-                                "404 unless the user may list it");
-    conversion_note(conversion, "all users: s3:PutObject includes aborting the "
-                                "user's own uploads and listing their parts");
+    for (size_t i = 0; i < sizeof differences / sizeof *differences; i++) {
+        conversion_note(conversion, "%s", differences[i]);
+    }
     (void)json_object_set_new(iam.n_keys, SERVER_S3_USER, json_integer(1));
     if (conversion->root != NULL &&
         json_object_get(iam.users, conversion->root) == NULL) {

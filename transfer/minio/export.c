@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define NAME_SIZE 256u
+#define NAME_SIZE 4096u
 
 #define DAMAGED "the archive is damaged: export it again"
 
@@ -16,15 +16,33 @@ struct archive {
     unsigned n_left; /* bytes that may still be unpacked */
 };
 
+/* Reduce a name to "FOLDER/FILE". An archive that was unpacked and packed again
+ * may have further folders above these, and backslashes from Windows. Returns
+ * NULL for a folder, and for the files that macOS adds. */
+static const char *shorten(char *name)
+{
+    const char *start = name, *file = name;
+
+    for (char *c = name; (c = strpbrk(c, "/\\")) != NULL; c++) {
+        *c = '/';
+        start = file;
+        file = c + 1;
+    }
+    return *file == '\0' || *file == '.' ? NULL : start;
+}
+
 /* Returns the reason of a failure, or NULL. The sizes that the archive declares
  * are not trusted. */
 static const char *read_file(struct archive *archive, json_t *files)
 {
-    char name[NAME_SIZE] = "";
+    char path[NAME_SIZE] = "";
+    unz_file_info64 info;
+    const char *name;
     int size;
 
-    if (unzGetCurrentFileInfo64(archive->zip, NULL, name, sizeof name - 1, NULL,
-                                0, NULL, 0) != UNZ_OK ||
+    if (unzGetCurrentFileInfo64(archive->zip, &info, path, sizeof path - 1,
+                                NULL, 0, NULL, 0) != UNZ_OK ||
+        info.size_filename >= sizeof path ||
         unzOpenCurrentFile(archive->zip) != UNZ_OK) {
         return DAMAGED;
     }
@@ -37,8 +55,18 @@ static const char *read_file(struct archive *archive, json_t *files)
         return "the archive has more than 16 MiB when it is unpacked";
     }
     archive->n_left -= (unsigned)size;
-    if (name[0] == '\0' || name[strlen(name) - 1] == '/') {
+    name = shorten(path);
+    if (name == NULL) {
         return NULL;
+    }
+    if (strstr(name, ".zip") != NULL &&
+        strchr(strstr(name, ".zip"), '/') == NULL) {
+        return "it contains another archive: give the file that mc has written";
+    }
+    if (strchr(name, '/') == NULL &&
+        (strstr(name, ".json") != NULL || strstr(name, ".xml") != NULL)) {
+        return "its files have lost their folders: give the file that mc has "
+               "written";
     }
     if (json_object_get(files, name) != NULL) {
         return "it repeats a file: give one export of each kind";

@@ -12,7 +12,8 @@
 #define EXPORT_SIZE_MAX  (16u << 20)
 
 /* Add the files of an archive to the object `files`, as strings under their
- * names. Neither need be UTF-8.
+ * names, without any folder but the last. Neither need be UTF-8.
  * Errors, described in `msg`: those of open(2); -EINVAL it is no archive, is
- * damaged, exceeds a limit, or has a name that `files` has already; -ENOMEM */
+ * damaged, exceeds a limit, lacks the folders, or has a name that `files` has
+ * already; -ENOMEM */
 MUST_CHECK int export_read(const char *path, json_t *files, struct errmsg *msg);

@@ -22,6 +22,9 @@ struct apply {
     struct store *store;
     struct users *users;
     bool is_saving;
+    /* What the users so far would add to the map, if the pass is not saving. */
+    size_t n_new_clients;
+    int64_t identities_growth;
 };
 
 /* Bring a user and its keys, or a bucket, into line with the file if the pass
@@ -36,6 +39,13 @@ MUST_CHECK int apply_user(struct apply *apply,
 MUST_CHECK int apply_bucket(struct apply *apply,
                             const struct s3_section *section,
                             struct text *changes);
+
+/* Check that a directory exists or can be created at the `path` that a line
+ * needs. Errors, described in the file's message: those of client_check_path()
+ */
+MUST_CHECK int apply_check_directory(const struct apply *apply,
+                                     unsigned line,
+                                     const char *path);
 
 /* Check a section [policy NAME]. Errors: -EINVAL */
 MUST_CHECK int apply_check_policy(struct s3_file *file,

@@ -178,6 +178,17 @@ int apply_bucket(struct apply *apply,
     if (check_owner(&edit) != 0) {
         return -EINVAL;
     }
+    if (edit.is_new) {
+        const char *root = apply->store->path;
+        int rc = apply_check_directory(apply, section->line,
+                                       arena_printf(request.arena, "%s%s/%s",
+                                                    *root != '\0' ? "/" : "",
+                                                    root, section->name));
+
+        if (rc != 0) {
+            return rc;
+        }
+    }
     if (error == S3_OK) {
         error = edit_bucket(&request, bucket, &edit);
     }

@@ -84,6 +84,8 @@ static int check_and_apply(struct pass *pass)
     if (rc == 0 && apply->is_saving && lacks_master && has_users(apply->file)) {
         rc = s3_master_prepare(&apply->call, &apply->master, msg);
     }
+    apply->n_new_clients = 0;
+    apply->identities_growth = 0;
     pass->output = stdout;
     rc = rc != 0 ? rc : apply_all(pass);
     if (rc == 0 && pass->n_changes == 0) {

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cli/admin/s3_identity.h"
+#include "cluster/validate/validate.h"
 #include "common/config.h"
 #include "common/config/text_file.h"
 #include "ctl/identity/s3_user.h"
@@ -51,7 +52,7 @@ static int load_policy(struct s3_file *file,
         return s3_file_fail(file, section->line,
                             "the policy '%s' has no document", section->name);
     }
-    return document_load(arena, file, value, ret_document);
+    return document_load_policy(arena, file, value, ret_document);
 }
 
 int apply_check_policy(struct s3_file *file,
@@ -173,29 +174,13 @@ static int read_secret(struct user_edit *edit,
             edit->file, value->line,
             "a secret key must have 8 to 128 printable ASCII characters");
     }
-    return 0;
-}
-
-/* Parse "2027-06-01", or that with a time, as in ISO 8601. The default zone is
- * UTC, so that the file means the same on all machines. */
-static bool parse_time(struct arena *arena, const char *text, int64_t *ret_s)
-{
-    static const char *const endings[] = { "", "Z", ":00Z", "T00:00:00Z" };
-    int64_t time_ms;
-
-    for (size_t i = 0; i < sizeof endings / sizeof *endings; i++) {
-        char *full = arena_printf(arena, "%s%s", text, endings[i]);
-        char *blank = strchr(full, ' ');
-
-        if (blank != NULL) {
-            *blank = 'T';
-        }
-        if (date_parse_iso_ms(full, &time_ms) && time_ms >= MS_PER_S) {
-            *ret_s = time_ms / MS_PER_S;
-            return true;
-        }
+    if (value != NULL && s3_user_has_variable(*ret_secret)) {
+        return s3_file_fail(
+            edit->file, value->line,
+            "the secret key looks like a variable that nothing has expanded: "
+            "fill it in, or choose another secret key");
     }
-    return false;
+    return 0;
 }
 
 static int set_expiry(struct user_edit *edit,
@@ -203,20 +188,20 @@ static int set_expiry(struct user_edit *edit,
                       Gabion__S3Key *key)
 {
     const struct s3_value *value = s3_file_get(section, "expires");
-    int64_t expires_s = 0;
+    int64_t expires_ms = 0;
 
     if (value == NULL) {
         return 0;
     }
     if (!config_is_off(value->text) &&
-        !parse_time(edit->arena, value->text, &expires_s)) {
+        !document_parse_time(edit->arena, value->text, &expires_ms)) {
         return s3_file_fail(edit->file, value->line,
                             "expires: '%s' is not never, or a time such as "
                             "2027-06-30 or 2027-06-30T12:00:00Z",
                             value->text);
     }
-    if (key->expires_s != expires_s) {
-        key->expires_s = expires_s;
+    if (key->expires_s != expires_ms / MS_PER_S) {
+        key->expires_s = expires_ms / MS_PER_S;
         text_printf(edit->changes, "key %s: set expires = %s\n", section->name,
                     value->text);
     }
@@ -333,6 +318,43 @@ static int keep_confines(struct user_edit *edit,
     return 0;
 }
 
+int apply_check_directory(const struct apply *apply,
+                          unsigned line,
+                          const char *path)
+{
+    struct errmsg why;
+    int rc = client_check_path(apply->call.rpc, apply->call.map, path, &why);
+
+    if (rc == -ENOTDIR) {
+        return s3_file_fail(
+            apply->file, line,
+            "%s cannot be a directory, because a file is in the way", path);
+    }
+    if (rc != 0) {
+        errmsg_set(apply->file->msg, "%s:%u: %s", apply->file->path, line,
+                   why.text);
+    }
+    return rc;
+}
+
+/* Check the path of a new user. */
+static int check_path(const struct user_edit *edit,
+                      const struct s3_section *section,
+                      const char *path)
+{
+    const struct s3_value *value = s3_file_get(section, "path");
+
+    if (value == NULL || path[0] == '\0') {
+        return 0;
+    }
+    if (s3_user_has_variable(path)) {
+        return s3_file_fail(
+            edit->file, value->line,
+            "the path has a variable that nothing has expanded");
+    }
+    return apply_check_directory(edit->apply, value->line, path);
+}
+
 static int edit_user(struct user_edit *edit,
                      const struct s3_section *section,
                      struct client_request *request)
@@ -341,8 +363,9 @@ static int edit_user(struct user_edit *edit,
     struct client_new *wanted = &request->client;
     int rc = parse_client(edit, section, request);
 
-    if (rc == 0 && client != NULL) {
-        rc = keep_confines(edit, section, wanted);
+    if (rc == 0) {
+        rc = client != NULL ? keep_confines(edit, section, wanted)
+                            : check_path(edit, section, wanted->path);
     }
     if (client == NULL || !cluster_s3_is_user(client)) {
         text_printf(edit->changes, "user %s: add\n", edit->name);
@@ -421,6 +444,46 @@ static int find_turn(const struct apply *apply,
     return 0;
 }
 
+static int64_t stored_size(const struct cluster_client_entry *client)
+{
+    return client != NULL && client->s3.identity != NULL
+               ? (int64_t)gabion__s3_identity__get_packed_size(
+                     client->s3.identity)
+               : 0;
+}
+
+/* Check that the map has room for this user after the earlier ones. */
+static int check_room(const struct user_edit *edit,
+                      const struct s3_section *section)
+{
+    struct apply *apply = edit->apply;
+    const struct cluster_map *map = apply->call.map;
+    size_t n_clients;
+    int64_t size;
+
+    apply->n_new_clients += edit->client == NULL;
+    apply->identities_growth +=
+        (int64_t)s3_identity_size(edit->identity) - stored_size(edit->client);
+    n_clients = apply->n_new_clients;
+    size = apply->identities_growth;
+    for (size_t i = 0; i < map->n_clients; i++) {
+        n_clients += !map->clients[i].is_removed;
+        size += stored_size(&map->clients[i]);
+    }
+    if (n_clients > MAP_CLIENTS_MAX) {
+        return s3_file_fail(
+            edit->file, section->line,
+            "a cluster has at most %u users, clients and volumes",
+            MAP_CLIENTS_MAX);
+    }
+    return size <= CLUSTER_S3_TOTAL_SIZE_MAX
+               ? 0
+               : s3_file_fail(
+                     edit->file, section->line,
+                     "the policies and keys of all users would exceed %u KiB",
+                     CLUSTER_S3_TOTAL_SIZE_MAX >> 10);
+}
+
 int apply_user(struct apply *apply,
                const struct s3_section *section,
                struct text *changes)
@@ -446,8 +509,11 @@ int apply_user(struct apply *apply,
         rc = edit_user(&edit, section, &request);
     }
     rc = rc != 0 ? rc : edit_keys(&edit, section);
-    if (rc != 0 || changes->size == 0 || !apply->is_saving) {
+    if (rc != 0 || changes->size == 0) {
         return rc;
+    }
+    if (!apply->is_saving) {
+        return check_room(&edit, section);
     }
     return s3_user_put(&apply->call, &request.client, edit.identity, file->msg);
 }

@@ -135,6 +135,41 @@ static int set_encryption(const struct edit *edit)
     return rc;
 }
 
+/* The value lists the settings to turn on. The others stay unless it starts
+ * with "none", so that a file cannot open a bucket by omission. */
+static int set_public_access_block(const struct edit *edit)
+{
+    char *rest = arena_strdup(edit->arena, edit->value->text);
+    const char *name = strtok_r(rest, ", \t", &rest);
+    uint32_t bits = edit->settings->public_access_block;
+
+    if (name == NULL) {
+        return refuse(edit, "no setting is named");
+    }
+    if (config_is_off(name)) {
+        bits = 0;
+        name = strtok_r(rest, ", \t", &rest);
+    }
+    for (; name != NULL; name = strtok_r(rest, ", \t", &rest)) {
+        unsigned i = 0;
+
+        while (s3_acl_block_names[i] != NULL &&
+               !config_is_word(name, s3_acl_block_names[i])) {
+            i++;
+        }
+        if (s3_acl_block_names[i] == NULL) {
+            return refuse(
+                edit,
+                "expected none, or some of BlockPublicAcls, IgnorePublicAcls, "
+                "BlockPublicPolicy and RestrictPublicBuckets");
+        }
+        bits |= 1u << i;
+    }
+    edit->settings->has_public_access_block = bits != 0;
+    edit->settings->public_access_block = bits;
+    return 0;
+}
+
 static bool is_same_json(const char *text, const json_t *json)
 {
     json_t *other = json_loads(text, 0, NULL);
@@ -154,7 +189,8 @@ static int set_policy(const struct edit *edit)
         edit->settings->policy = arena_strdup(edit->arena, "");
         return 0;
     }
-    if (document_load(edit->arena, edit->file, edit->value, &document) != 0) {
+    if (document_load_policy(edit->arena, edit->file, edit->value, &document) !=
+        0) {
         return -EINVAL;
     }
     policy =
@@ -177,16 +213,32 @@ static int set_policy(const struct edit *edit)
     return 0;
 }
 
-static int load_xml(const struct edit *edit,
-                    const char *root_name,
-                    struct document *ret_document,
-                    const struct xml_node **ret_root)
+/* The AWS CLI prints one setting beside the rules that the API has in a header.
+ */
+static int load_rules(const struct edit *edit,
+                      struct document *ret_document,
+                      const struct xml_node **ret_root,
+                      Gabion__S3__Lifecycle *rules)
 {
-    int rc = document_load(edit->arena, edit->file, edit->value, ret_document);
+    static const char name[] = "TransitionDefaultMinimumObjectSize";
+    const json_t *minimum;
+    enum s3_error error = S3_OK;
 
-    return rc != 0 ? rc
-                   : document_to_xml(edit->request, ret_document, root_name,
-                                     ret_root);
+    if (document_load(edit->arena, edit->file, edit->value, ret_document) !=
+        0) {
+        return -EINVAL;
+    }
+    minimum = json_object_get(ret_document->json, name);
+    if (json_is_string(minimum)) {
+        error = rules_parse_minimum(edit->request, json_string_value(minimum),
+                                    rules);
+        (void)json_object_del(ret_document->json, name);
+    }
+    return error != S3_OK
+               ? document_fail(ret_document,
+                               s3_error_message(edit->request, error))
+               : document_to_xml(edit->request, ret_document,
+                                 "LifecycleConfiguration", ret_root);
 }
 
 static const char *print_rules(struct arena *arena,
@@ -207,7 +259,8 @@ static int set_lifecycle(const struct edit *edit)
     Gabion__S3__Lifecycle *old = edit->settings->lifecycle;
     Gabion__S3__Lifecycle *rules =
         ARENA_NEW(edit->arena, Gabion__S3__Lifecycle, 1);
-    const struct xml_node *root;
+    Gabion__S3__Lifecycle empty = GABION__S3__LIFECYCLE__INIT;
+    const struct xml_node *root = NULL;
     struct document document;
     enum s3_error error;
 
@@ -215,17 +268,19 @@ static int set_lifecycle(const struct edit *edit)
         edit->settings->lifecycle = NULL;
         return 0;
     }
-    if (load_xml(edit, "LifecycleConfiguration", &document, &root) != 0) {
+    if (load_rules(edit, &document, &root, &empty) != 0) {
         return -EINVAL;
     }
-    gabion__s3__lifecycle__init(rules);
+    *rules = empty;
     rules->generation = old != NULL ? old->generation : 0;
-    if (old != NULL && rules_parse(edit->request, root, rules) == S3_OK &&
+    if (old != NULL &&
+        !old->is_minimum_by_class == !rules->is_minimum_by_class &&
+        rules_parse(edit->request, root, rules) == S3_OK &&
         strcmp(print_rules(edit->arena, old),
                print_rules(edit->arena, rules)) == 0) {
         return 0;
     }
-    gabion__s3__lifecycle__init(rules);
+    *rules = empty;
     if (getentropy(&rules->generation, sizeof rules->generation) != 0) {
         return -errno;
     }
@@ -248,7 +303,14 @@ static int set_cors(const struct edit *edit)
         edit->settings->cors = arena_strdup(edit->arena, "");
         return 0;
     }
-    if (load_xml(edit, CORS_ROOT, &document, &root) != 0) {
+    if (document_load(edit->arena, edit->file, edit->value, &document) != 0) {
+        return -EINVAL;
+    }
+    if (json_is_array(document.json)) { /* as in Amazon's console */
+        document.json = document_keep(
+            edit->arena, json_pack("{s:O}", "CORSRules", document.json));
+    }
+    if (document_to_xml(edit->request, &document, CORS_ROOT, &root) != 0) {
         return -EINVAL;
     }
     if (cors_check(root, &why) != S3_OK) {
@@ -259,6 +321,26 @@ static int set_cors(const struct edit *edit)
     return xml.text.size > CORS_SIZE_MAX
                ? refuse(edit, "it has more than 64 KiB")
                : 0;
+}
+
+/* Convert what `aws s3api get-bucket-tagging` prints to an object of strings.
+ * Returns anything else as it is. */
+static json_t *flatten_tags(struct arena *arena, json_t *json)
+{
+    const json_t *set = json_object_get(json, "TagSet");
+    json_t *object = document_keep(arena, json_object());
+
+    for (size_t i = 0; i < json_array_size(set); i++) {
+        const json_t *tag = json_array_get(set, i);
+
+        (void)json_object_set(object,
+                              json_string_value(json_object_get(tag, "Key")),
+                              json_object_get(tag, "Value"));
+    }
+    return json_is_array(set) && json_object_size(json) == 1 &&
+                   json_object_size(object) == json_array_size(set)
+               ? object
+               : json;
 }
 
 /* The value is a JSON object of strings. */
@@ -278,6 +360,7 @@ static int set_tags(const struct edit *edit)
     if (!edit->is_none && !json_is_object(document.json)) {
         return refuse(edit, "expected an object, such as {\"team\": \"web\"}");
     }
+    document.json = flatten_tags(edit->arena, document.json);
     xml_begin(&xml, edit->arena, "TagSet");
     json_object_foreach (document.json, name, value) {
         if (!json_is_string(value)) {
@@ -312,6 +395,7 @@ static const struct {
     { "object_lock", set_object_lock },
     { "versioning", set_versioning },
     { "encryption", set_encryption },
+    { "public_access_block", set_public_access_block },
     { "policy", set_policy },
     { "lifecycle", set_lifecycle },
     { "cors", set_cors },
@@ -359,7 +443,7 @@ int bucket_settings_edit(struct s3_request *request,
             memcmp(before.data, after.data, after.size) != 0) {
             text_printf(changes, "bucket %s: set %s = %s\n", section->name,
                         edit.value->key,
-                        strchr("{<", edit.value->text[0]) != NULL
+                        document_is_inline(edit.value->text)
                             ? arena_printf(edit.arena,
                                            "the document in line %u",
                                            edit.value->line)

@@ -8,8 +8,12 @@
 #include "common/config/text_file.h"
 
 #include "gateway/access/bucket_policy.h"
+#include "gateway/protocol/date.h"
 #include "gateway/protocol/xml_schema.h"
 #include "gateway/protocol/xml_writer.h"
+
+#define LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+#define WORD    LETTERS "0123456789_"
 
 static void release_json(void *json)
 {
@@ -39,6 +43,24 @@ json_t *document_list(struct arena *arena, json_t *json)
     }
     return document_keep(arena,
                          json != NULL ? json_pack("[O]", json) : json_array());
+}
+
+bool document_parse_time(struct arena *arena, const char *text, int64_t *ret_ms)
+{
+    static const char *const endings[] = { "", "Z", ":00Z", "T00:00:00Z" };
+
+    for (size_t i = 0; i < sizeof endings / sizeof *endings; i++) {
+        char *full = arena_printf(arena, "%s%s", text, endings[i]);
+        char *blank = strchr(full, ' ');
+
+        if (blank != NULL) {
+            *blank = 'T';
+        }
+        if (date_parse_iso_ms(full, ret_ms) && *ret_ms >= MS_PER_S) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static int fail_at(const struct document *document,
@@ -201,22 +223,48 @@ static const char *replace_blanks(struct arena *arena, const char *json)
     return copy;
 }
 
+/* Find "{{", "<%" or "${NAME}", or return NULL. JSON and XML have none of them
+ * in their own syntax, and the variables of policies have other characters. */
+static const char *find_variable(const char *text)
+{
+    for (const char *c = text; *c != '\0'; c++) {
+        size_t length = text_starts_with(c, "${") ? strspn(c + 2, WORD) : 0;
+
+        if (text_starts_with(c, "{{") || text_starts_with(c, "<%") ||
+            (length > 0 && c[2 + length] == '}')) {
+            return c;
+        }
+    }
+    return NULL;
+}
+
+bool document_is_inline(const char *text)
+{
+    return strchr("{[<", text[0]) != NULL;
+}
+
 int document_load(struct arena *arena,
                   struct s3_file *file,
                   const struct s3_value *value,
                   struct document *ret_document)
 {
     struct document *document = ret_document;
+    const char *variable;
     json_error_t error;
 
     *document =
         (struct document){ file, file->path, value->line, value->text, NULL };
-    if (strchr("{<", value->text[0]) == NULL &&
+    if (!document_is_inline(value->text) &&
         read_text(arena, value, document) != 0) {
         return -EINVAL;
     }
     if (strlen(document->text) > XML_SIZE_MAX) {
         return fail_at(document, 0, "the document has more than 2 MiB");
+    }
+    variable = find_variable(document->text);
+    if (variable != NULL) {
+        return fail_in(document, variable,
+                       "the document has a variable that nothing has expanded");
     }
     if (document->text[strspn(document->text, " \t\n")] == '<') {
         return 0;
@@ -231,37 +279,106 @@ int document_load(struct arena *arena,
     return 0;
 }
 
+int document_load_policy(struct arena *arena,
+                         struct s3_file *file,
+                         const struct s3_value *value,
+                         struct document *ret_document)
+{
+    struct document *document = ret_document;
+    int rc = document_load(arena, file, value, document);
+    json_t *outer = rc == 0 ? document->json : NULL;
+    const char *text = json_string_value(json_object_get(outer, "Policy"));
+    json_t *inner = json_object_get(outer, "PolicyDocument");
+
+    if (inner == NULL) {
+        inner = json_object_get(json_object_get(outer, "PolicyVersion"),
+                                "Document");
+    }
+    if (json_object_get(outer, "Statement") != NULL) {
+        return rc;
+    }
+    if (text != NULL) {
+        inner = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
+        inner = inner != NULL ? document_keep(arena, inner) : NULL;
+    }
+    if (inner != NULL) {
+        document->json = inner;
+        document->text = document_print(arena, inner, 0);
+    }
+    return rc;
+}
+
 /* --------------------------------------------------------------------- XML */
 
-static bool write_members(struct xml_writer *xml, json_t *object);
+/* These return the name of a member that has no form in XML, or NULL. */
+static const char *write_members(struct xml_writer *xml, json_t *object);
+
+/* An empty Prefix or Filter selects all keys, so each needs its own type. */
+static bool has_right_type(const char *name, const json_t *json)
+{
+    if (strcmp(name, "Filter") == 0) {
+        return json_is_object(json);
+    }
+    if (strcmp(name, "Prefix") == 0) {
+        return json_is_string(json);
+    }
+    return !json_is_null(json) && !json_is_array(json) &&
+           (!json_is_object(json) || json_object_size(json) > 0);
+}
+
+/* The AWS CLI takes a date in several forms, but sends only one. */
+static const char *scalar_text(struct arena *arena,
+                               const char *name,
+                               const json_t *json)
+{
+    const char *text = json_is_string(json) ? json_string_value(json)
+                                            : document_print(arena, json, 0);
+    json_int_t time_s = json_integer_value(json);
+    int64_t time_ms =
+        time_s < INT64_MAX / NS_PER_S && time_s > 0 ? time_s * MS_PER_S : 0;
+
+    return strcmp(name, "Date") == 0 &&
+                   (time_ms > 0 || document_parse_time(arena, text, &time_ms))
+               ? date_format_iso_ms(arena, time_ms)
+               : text;
+}
 
 /* NOLINTNEXTLINE(misc-no-recursion): the writer's depth bounds it */
-static bool write_value(struct xml_writer *xml, const char *name, json_t *json)
+static const char *write_value(struct xml_writer *xml,
+                               const char *name,
+                               json_t *json)
 {
-    bool is_written = true;
+    const char *invalid = NULL;
 
     if (xml->depth + 1 >= XML_WRITER_DEPTH_MAX || name[0] == '\0' ||
-        name[strspn(name,
-                    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz")] !=
-            '\0' ||
-        json_is_array(json)) {
-        return false;
+        name[strspn(name, LETTERS)] != '\0' || !has_right_type(name, json)) {
+        return name;
     }
     if (json_is_object(json)) {
         xml_open(xml, name);
-        is_written = write_members(xml, json);
+        invalid = write_members(xml, json);
         xml_close(xml);
-    } else if (json_is_string(json)) {
-        xml_add(xml, name, json_string_value(json));
-    } else if (!json_is_null(json)) {
-        xml_add(xml, name, document_print(xml->text.arena, json, 0));
+    } else {
+        xml_add(xml, name, scalar_text(xml->text.arena, name, json));
     }
-    return is_written;
+    return invalid;
+}
+
+/* Whether an empty array widens nothing. Tags need another condition. */
+static bool may_be_empty(const char *name, const json_t *parent)
+{
+    static const char *const lists[] = { "Transitions",
+                                         "NoncurrentVersionTransitions",
+                                         "AllowedHeaders", "ExposeHeaders",
+                                         NULL };
+
+    return text_is_among(name, lists) ||
+           (strcmp(name, "Tags") == 0 && json_object_size(parent) > 1);
 }
 
 /* An array such as "Rules" stands for several elements "Rule". */
 /* NOLINTNEXTLINE(misc-no-recursion) */
-static bool write_members(struct xml_writer *xml, json_t *object)
+static const char *write_members(struct xml_writer *xml, json_t *object)
 {
     struct arena *arena = xml->text.arena;
     const char *name;
@@ -271,17 +388,22 @@ static bool write_members(struct xml_writer *xml, json_t *object)
         const json_t *items = document_list(arena, value);
         size_t length = strlen(name);
 
+        if (json_array_size(items) == 0 && !may_be_empty(name, object)) {
+            return name;
+        }
         if (json_is_array(value) && length > 0 && name[length - 1] == 's') {
             length--;
         }
         for (size_t i = 0; i < json_array_size(items); i++) {
-            if (!write_value(xml, arena_copy(arena, name, length),
-                             json_array_get(items, i))) {
-                return false;
+            const char *invalid = write_value(
+                xml, arena_copy(arena, name, length), json_array_get(items, i));
+
+            if (invalid != NULL) {
+                return invalid;
             }
         }
     }
-    return true;
+    return NULL;
 }
 
 int document_to_xml(struct s3_request *request,
@@ -294,12 +416,20 @@ int document_to_xml(struct s3_request *request,
     enum s3_error error;
 
     if (document->json != NULL) {
+        const char *invalid;
+
         xml_begin(&xml, request->arena, root_name);
-        text = "";
-        if (write_members(&xml, document->json)) {
-            xml_end(&xml);
-            text = text_get(&xml.text);
+        invalid = write_members(&xml, document->json);
+        if (invalid != NULL) {
+            return document_fail(
+                document,
+                arena_printf(
+                    request->arena,
+                    "%.64s is null, empty or of another type than expected",
+                    invalid));
         }
+        xml_end(&xml);
+        text = text_get(&xml.text);
     }
     text += strspn(text, " \t\n");
     *ret_root = xml_parse(request->arena, text, strlen(text), root_name);

@@ -32,9 +32,11 @@ static const struct setting key_rows[] = {
     KEY("policy"), KEY("expires"),
 };
 static const struct setting bucket_rows[] = {
-    KEY("owner"),     KEY("versioning"), KEY("object_lock"),
-    KEY("retention"), KEY("encryption"), KEY("policy"),
-    KEY("lifecycle"), KEY("cors"),       KEY("tags"),
+    KEY("owner"),       KEY("versioning"),
+    KEY("object_lock"), KEY("retention"),
+    KEY("encryption"),  KEY("policy"),
+    KEY("lifecycle"),   KEY("cors"),
+    KEY("tags"),        KEY("public_access_block"),
 };
 
 static const struct setting_table tables[] = {

@@ -132,6 +132,8 @@ static const struct refusal bad_statements[] = {
     { DENY "'Principal':{'AWS':'a*'}," ANY_ACTION ANYTHING, "a*" },
     { DENY "'Principal':{'AWS':'arn:aws:iam::1:role/a'}," ANY_ACTION ANYTHING,
       "role/a" },
+    { DENY "'Principal':{'AWS':'000000000000'}," ANY_ACTION ANYTHING,
+      "principal" },
     { ALLOW "'NotPrincipal':{'AWS':'a'}," ANY_ACTION ANYTHING, "NotPrincipal" },
     { DENY ANYONE "'Action':'s3:GetObjects'," ANYTHING, "s3:GetObjects" },
     { DENY ANYONE "'NotAction':'s3:*'," ANY_ACTION ANYTHING, "NotAction" },
@@ -212,7 +214,7 @@ END_TEST
 
 static const struct example conditions[] = {
     { "'StringEquals':{'AWS:UserName':['bob','ann']}", true },
-    { "'StringEquals':{'aws:username':'a*'}", false },
+    { "'StringEquals':{'aws:Referer':'h*'}", false },
     { "'StringEquals':{'aws:username':'ANN'}", false },
     { "'StringEqualsIgnoreCase':{'aws:username':'ANN'}", true },
     { "'StringNotEquals':{'aws:username':['bob','ann']}", false },
@@ -224,7 +226,10 @@ static const struct example conditions[] = {
     { "'ArnLike':{'aws:PrincipalArn':'arn:aws:iam::*:user/a*'}", true },
     { "'ArnLike':{'aws:PrincipalArn':'arn:aws:iam::12:user/a*'}", true },
     { "'ArnLike':{'aws:PrincipalArn':'arn:aws:iam::bob:user/*'}", false },
-    { "'ArnLike':{'aws:PrincipalArn':'arn:aws:iam::*:root'}", false },
+    { "'ArnLike':{'aws:PrincipalArn':['arn:aws:iam::*:root','*/b']}", false },
+    { "'ArnLike':{'aws:PrincipalArn':'arn:aws:iam::*:role/*'}", false },
+    { "'StringEquals':{'aws:PrincipalType':'AssumedRole'}", false },
+    { "'StringLike':{'s3:x-amz-copy-source':'/b/secret*'}", true },
     { "'ArnNotLike':{'aws:PrincipalArn':'arn:aws:iam::*:user/b*'}", true },
     { "'NumericLessThan':{'s3:max-keys':10.5}", true },
     { "'Null':{'s3:TlsVersion':true,'s3:ObjectCreationOperation':true}", true },
@@ -260,6 +265,118 @@ START_TEST(a_condition_reads_the_request)
 {
     ck_assert_int_eq(evaluate(with_condition(ALLOW, conditions[_i].text)),
                      conditions[_i].is_true ? POLICY_ALLOW : POLICY_NO_EFFECT);
+}
+END_TEST
+
+static const struct {
+    const char *text;
+    bool allows, denies;
+} temporary_conditions[] = {
+    { "'StringEquals':{'aws:PrincipalType':'AssumedRole'}", true, true },
+    { "'StringNotEquals':{'aws:PrincipalType':'AssumedRole'}", false, false },
+    { "'StringEquals':{'aws:PrincipalType':'User'}", false, true },
+    { "'StringNotEquals':{'aws:PrincipalType':'User'}", true, true },
+    { "'ArnEquals':{'aws:PrincipalArn':'arn:aws:iam::00:role/ann'}", true,
+      true },
+    { "'ArnEquals':{'aws:PrincipalArn':'arn:aws:iam::00:role/bob'}", false,
+      false },
+    { "'ArnEquals':{'aws:PrincipalArn':'arn:aws:iam::00:user/ann'}", true,
+      true },
+    { "'ArnNotLike':{'aws:PrincipalArn':'arn:aws:iam::*:role/*'}", false,
+      false },
+};
+
+START_TEST(a_temporary_key_is_a_role_and_escapes_no_deny_of_its_user)
+{
+    const char *text = temporary_conditions[_i].text;
+    struct user user = *request.user;
+
+    user.session_name = "job";
+    request.user = &user;
+    ck_assert((evaluate(with_condition(ALLOW, text)) == POLICY_ALLOW) ==
+              temporary_conditions[_i].allows);
+    ck_assert((evaluate(with_condition(DENY, text)) == POLICY_DENY) ==
+              temporary_conditions[_i].denies);
+}
+END_TEST
+
+static const char *const futile_conditions[] = {
+    "'StringEquals':{'aws:PrincipalType':'Account'}",
+    "'StringNotEquals':{'aws:PrincipalType':'assumedrole'}",
+    "'StringEquals':{'aws:username':'a*'}",
+    "'StringLike':{'aws:userid':'AROAEXAMPLE:*'}",
+    "'ArnLike':{'aws:PrincipalArn':'arn:aws:sts::*:assumed-role/a/*'}",
+    "'ArnLike':{'aws:PrincipalArn':'arn:aws:iam::*:root'}",
+    "'ArnEquals':{'aws:PrincipalArn':'arn:aws:iam::1:group/a'}",
+    "'ArnEquals':{'aws:PrincipalArn':'arn:aws:iam::1:role/path/a'}",
+    "'StringEquals':{'aws:PrincipalArn':'ann'}",
+    "'StringEquals':{'aws:SourceIp':'10.0.0.0/8'}",
+    "'IpAddress':{'aws:Referer':'10.0.0.0/8'}",
+    "'StringEquals':{'aws:SecureTransport':'False'}",
+    "'StringLike':{'aws:CurrentTime':'2020-*'}",
+    "'StringEquals':{'s3:object-lock-mode':'Compliance'}",
+    "'StringEquals':{'s3:prefix':'a'}",
+    "'StringEquals':{'s3:ExistingObjectTag/keep':'yes'}",
+    "'Null':{'s3:ExistingObjectTag/keep':false}",
+    "'StringEquals':{'s3:RequestObjectTag/keep':'yes'}",
+    "'ForAnyValue:StringEquals':{'s3:RequestObjectTagKeys':'keep'}",
+    "'StringEquals':{'s3:object-lock-legal-hold':'ON'}",
+    "'Bool':{'s3:ObjectCreationOperation':false}",
+    "'StringEquals':{'s3:VersionId':'null'}",
+    "'StringEquals':{'aws:PrincipalAccount':'000000000000'}",
+    "'ArnEquals':{'aws:PrincipalArn':'arn:aws:iam::000000000000:root'}",
+    "'StringEquals':{'aws:username':''}",
+    "'StringEquals':{'aws:username':'${aws:username}'}", /* without Version */
+    "'StringEquals':{'s3:delimiter':'/'}",
+    "'StringEquals':{'s3:x-amz-storage-class':'GLACIER'}",
+    "'StringLike':{'s3:x-amz-copy-source':'b/*'}",
+    "'Null':{'s3:if-none-match':false}",
+};
+
+START_TEST(a_condition_that_cannot_match_is_refused_unless_it_is_stored)
+{
+    char *json = arena_printf(&arena,
+                              "{'Statement':{" DENY ANYONE
+                              "'Action':'s3:DeleteObject'," ANYTHING
+                              ",'Condition':{%s}}}",
+                              futile_conditions[_i]);
+
+    ck_assert_ptr_null(parse(json));
+    ck_assert_msg(strncmp(msg.text, "No ", 3) == 0, "%s", msg.text);
+    for (char *c = json; (c = strchr(c, '\'')) != NULL;) {
+        *c = '"';
+    }
+    ck_assert_ptr_nonnull(bucket_policy_parse_stored(&arena, json, "b"));
+}
+END_TEST
+
+static const struct {
+    const char *action, *key, *value;
+} useful_conditions[] = {
+    { "GetObjectVersion", "s3:VersionId", "null" },
+    { "DeleteObjectVersion", "s3:VersionId", "null" },
+    { "PutObjectRetention", "s3:VersionId", "null" },
+    { "BypassGovernanceRetention", "s3:VersionId", "null" },
+    { "GetObject", "aws:PrincipalAccount", "111122223333" },
+    { "GetObject", "s3:if-match", "a" },
+    { "DeleteObject", "s3:if-match", "a" },
+    { "ListBucketVersions", "s3:delimiter", "/" },
+    { "CreateBucket", "s3:x-amz-acl", "private" },
+    { "PutBucketAcl", "s3:x-amz-grant-read", "id=ann" },
+    { "PutObject", "s3:x-amz-metadata-directive", "COPY" },
+    { "ReplicateObject", "s3:x-amz-server-side-encryption", "AES256" },
+};
+
+START_TEST(a_key_is_accepted_with_the_actions_that_have_it)
+{
+    const char *members =
+        arena_printf(&arena,
+                     DENY ANYONE "'Action':'s3:%s'," ANYTHING
+                                 ",'Condition':{'StringEquals':{'%s':'%s'}}",
+                     useful_conditions[_i].action, useful_conditions[_i].key,
+                     useful_conditions[_i].value);
+
+    ck_assert_msg(parse_statement(members) != NULL, "%s", msg.text);
 }
 END_TEST
 
@@ -362,6 +479,14 @@ int main(void)
                         N_ITEMS(public_conditions));
     tcase_add_test(tcase, the_age_of_a_signature_is_in_milliseconds);
     tcase_add_test(tcase, a_request_that_needs_too_much_work_is_denied);
+    tcase_add_loop_test(
+        tcase, a_temporary_key_is_a_role_and_escapes_no_deny_of_its_user, 0,
+        N_ITEMS(temporary_conditions));
+    tcase_add_loop_test(
+        tcase, a_condition_that_cannot_match_is_refused_unless_it_is_stored, 0,
+        N_ITEMS(futile_conditions));
+    tcase_add_loop_test(tcase, a_key_is_accepted_with_the_actions_that_have_it,
+                        0, N_ITEMS(useful_conditions));
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -76,6 +76,10 @@ static const struct {
     { "'NotAction':'kms:*','Resource':'*',"
       "'Condition':{'Null':{'kms:ViaService':'true'}}",
       "kms:ViaService" },
+    { "'Action':['s3:Describe*','s3:ListAccessPoints','s3:ListJobs',"
+      "'s3:GetAccountPublicAccessBlock','s3-object-lambda:Get*'],"
+      "'Resource':'arn:aws:s3:us-east-1:1:accesspoint/a'",
+      NULL },
     { "'Action':'s3:GetObjet','Resource':'*'", "s3:GetObjet" },
     { "'Action':'S3:GetObjet','Resource':'*'", "S3:GetObjet" },
     { "'Action':'GetObject','Resource':'*'", "GetObject" },
@@ -83,6 +87,10 @@ static const struct {
     { "'Action':'s3:*','Resource':'arn:aws:s3::b/*'", "s3::b" },
     { "'Action':'s3:*','Resource':'arn:aws:s3:::/*'", "resource" },
     { "'Action':'s3:*','Resource':'arn:aws:s3:::${jwt:sub}'", "jwt:sub" },
+    { "'Action':'s3:*','Resource':'arn:aws:s3:::{{ bucket }}/*'", "{{ b" },
+    { "'Action':'s3:*','NotResource':'arn:aws:s3:::logs-$STAGE'", "$STAGE" },
+    { "'Action':'s3:*','Resource':'arn:aws:s3:::<no value>/*'", "<no" },
+    { "'Action':'s3:*','Resource':'arn:aws:s3:::My_Photos 2/{a}/$b'", NULL },
     { "'Action':'s3:*'", "Resource" },
     { "'Action':'s3:*','Resource':'*','NotPrincipal':'*'", "Principal" },
 };
@@ -102,6 +110,15 @@ START_TEST(only_what_is_honoured_or_foreign_is_accepted)
         ck_assert_msg(strstr(msg.text, statements[_i].message) != NULL, "%s",
                       msg.text);
     }
+}
+END_TEST
+
+START_TEST(a_stored_policy_may_name_any_bucket)
+{
+    const char *text = policy_of(
+        "{'Effect':'Deny','Action':'*','Resource':'arn:aws:s3:::{a}/*'}");
+
+    ck_assert_ptr_nonnull(bucket_policy_parse_stored(&arena, text, NULL));
 }
 END_TEST
 
@@ -331,6 +348,7 @@ int main(void)
                         0, N_SEEDS);
     tcase_add_test(tcase,
                    a_stored_policy_that_cannot_be_parsed_denies_everything);
+    tcase_add_test(tcase, a_stored_policy_may_name_any_bucket);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
