@@ -32,4 +32,4 @@ jobs:
         with:
           fetch-depth: 0 # the tests of upgrades build earlier releases
           persist-credentials: false
-      - run: .ci/run
+      - run: .ci/run --all
