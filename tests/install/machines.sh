@@ -8,7 +8,7 @@
 # shellcheck source=tests/install/over_usr.sh
 . "$(dirname "$0")/over_usr.sh"
 set -eu -o pipefail
-[ -x /lib/systemd/systemd ] && { [ -n "${GABION_TEST_LINUX:-}" ] || findmnt -t cgroup2 >/dev/null; } || {
+[ -x /lib/systemd/systemd ] && findmnt -t cgroup2 >/dev/null || {
     echo "SKIP: needs systemd and control groups"
     exit 77
 }
@@ -18,6 +18,8 @@ work=$(mktemp -d /var/tmp/gabion-test.XXXXXX)
 root=$work/root
 units=$root/etc/systemd/system
 tap=client
+# The first boot only prepares the machine, which a container does much faster than a guest.
+linux=${GABION_TEST_LINUX:-} GABION_TEST_LINUX=
 form='' where='' directory='' network='' server='' order='' hardening='' options=''
 # shellcheck source=tests/install/machine.sh
 . "$top/tests/install/machine.sh"
@@ -90,7 +92,7 @@ configure() {
 
 switch_on() {
     power_on
-    if [ -z "${GABION_TEST_LINUX:-}" ]; then
+    if [ -z "$GABION_TEST_LINUX" ]; then
         ! ip link delete $tap 2>/dev/null || true
         ip link add $tap type veth peer eth0 netns "$(pgrep -P "$container")"
         ip link set $tap master bridge up
@@ -111,10 +113,6 @@ echo "127.0.0.1 localhost" >"$root/etc/hosts"
 ip link set lo up
 ip link add bridge up type bridge
 ip address add 192.0.2.1/24 dev bridge
-if [ -n "${GABION_TEST_LINUX:-}" ]; then
-    ip tuntap add $tap mode tap
-    ip link set $tap master bridge up
-fi
 unit link.service multi-user.target '[Unit]' Wants=network.target 'Before=network.target network-online.target' \
     '[Service]' Type=oneshot RemainAfterExit=yes ProtectSystem=strict ProtectHome=yes "ExecStart=sleep $network" \
     "ExecStart=sh -c 'until ip address add 192.0.2.2/24 dev eth0; do sleep 0.1; done; ip link set eth0 up'" \
@@ -154,6 +152,13 @@ run "making the files" "mkdir /run/all; mount -t gabion host1${port:+:$port}:/ /
 mkdir -p /run/all/$directory/site; touch /run/all/$directory/marker; umount /run/all; touch /srv/watch /srv/log"
 configure "$options"
 power_off 85
+if [ -n "$linux" ]; then
+    GABION_TEST_LINUX=$linux tap=guest
+    # shellcheck source=tests/install/machine_guest.sh
+    . "$top/tests/install/machine_guest.sh"
+    ip tuntap add $tap mode tap
+    ip link set $tap master bridge up
+fi
 
 echo "the boot with the mount"
 [[ $server != @(late|gone) ]] || cluster stop 1
