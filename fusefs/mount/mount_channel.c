@@ -20,6 +20,7 @@
 #include "fusefs/options/idmap.h"
 #include "fusefs/process/respawn.h"
 #include "fusefs/system/bdi.h"
+#include "fusefs/system/manager.h"
 #include "fusefs/system/path_walk.h"
 
 /* See struct inflight_config. The second is longer than a leader election. */
@@ -161,6 +162,15 @@ static void note_stall(void *context)
     fs_cache_note_stall(mount->ops.client);
 }
 
+/* inflight_config.must_not_wait. While systemd waits, it can neither start a
+ * node nor shut down. */
+static bool must_not_wait(void *context, uint32_t tid)
+{
+    const struct mount *mount = context;
+
+    return mount->ops.is_cut_off && manager_has_thread(tid);
+}
+
 static int watch_callers(struct mount *mount)
 {
     const struct inflight_config config = {
@@ -168,6 +178,7 @@ static int watch_callers(struct mount *mount)
         .unknown_ms = UNKNOWN_CALLER_MS,
         .exiting_ms = mount->options->client.timeout_ms,
         .caller_state = caller_state,
+        .must_not_wait = must_not_wait,
         .reply = reply_early,
         .note_stall = note_stall,
         .context = mount,

@@ -19,6 +19,9 @@
 
 #define STALL_MS 1000
 
+/* Even a caller that must not wait gives the shards that are up this long. */
+#define BRIEF_MS 250
+
 struct entry {
     struct entry *older TRANSIENT; /* owned */
     struct inflight_request request TRANSIENT;
@@ -371,12 +374,23 @@ bool inflight_is_cancelled(struct inflight *table, const void *handle)
 
 /* ----------------------------------------------------------------- watchdog */
 
-/* A slow request whose caller may have been killed. */
+/* A slow request whose caller may have been killed, or must not wait. */
 struct suspect {
     struct inflight_request request;
     int64_t age_ms;
     bool is_signaled;
+    bool may_be_killed;
+    bool is_slow_lookup;
 };
+
+/* Whether the request is a step in resolving a path or listing a directory. */
+static bool examines_path(uint32_t opcode)
+{
+    return opcode == FUSE_LOOKUP || opcode == FUSE_GETATTR ||
+           opcode == CHANNEL_STATX || opcode == FUSE_GETXATTR ||
+           opcode == FUSE_READLINK || opcode == FUSE_OPENDIR ||
+           opcode == FUSE_READDIR || opcode == FUSE_READDIRPLUS;
+}
 
 /* No INTERRUPT comes for the FLUSH of an exiting process, nor for direct I/O,
  * which the kernel sends as background requests. */
@@ -399,7 +413,12 @@ static size_t list_suspects_locked(const struct inflight *table,
     size_t n = 0;
 
     for (const struct entry *e = table->newest; e != NULL; e = e->older) {
-        if (is_suspect(e) && now_ms - e->since_ms >= min_ms) {
+        int64_t age_ms = now_ms - e->since_ms;
+        bool may_be_killed = is_suspect(e) && age_ms >= min_ms;
+        bool is_slow_lookup = !e->is_abandoned && age_ms >= BRIEF_MS &&
+                              examines_path(e->request.opcode);
+
+        if (may_be_killed || is_slow_lookup) {
             /* A FLUSH behind an abandoned request is most likely the exit of
              * the same process. */
             bool is_exit =
@@ -407,8 +426,10 @@ static size_t list_suspects_locked(const struct inflight *table,
 
             ret_suspects[n++] =
                 (struct suspect){ .request = e->request,
-                                  .age_ms = now_ms - e->since_ms,
-                                  .is_signaled = e->is_signaled || is_exit };
+                                  .age_ms = age_ms,
+                                  .is_signaled = e->is_signaled || is_exit,
+                                  .may_be_killed = may_be_killed,
+                                  .is_slow_lookup = is_slow_lookup };
         }
     }
     return n;
@@ -417,6 +438,13 @@ static size_t list_suspects_locked(const struct inflight *table,
 static bool must_abandon(const struct inflight_config *config,
                          const struct suspect *suspect)
 {
+    if (suspect->is_slow_lookup && config->must_not_wait != NULL &&
+        config->must_not_wait(config->context, suspect->request.tid)) {
+        return true;
+    }
+    if (!suspect->may_be_killed) {
+        return false;
+    }
     switch (config->caller_state(suspect->request.tid)) {
     case CALLER_KILLED:
         return true;

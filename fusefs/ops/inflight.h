@@ -7,7 +7,8 @@
  * exiting. So the watchdog polls the callers of slow requests
  * (fusefs/ops/caller.h). It *abandons* the request of a killed caller: it
  * replies with an error in place of the worker, whatever that worker is waiting
- * for. The kernel rejects the worker's own reply later, with ENOENT.
+ * for. The kernel rejects the worker's own reply later, with ENOENT. It does
+ * the same to a slow lookup of a caller that must not wait.
  *
  * After the early reply the kernel no longer orders other requests behind the
  * abandoned one, so inflight_enter() does:
@@ -38,12 +39,15 @@ struct inflight_config {
     /* A CALLER_EXITING, which signals no longer reach, waits this long. */
     int64_t exiting_ms;
     enum caller_state (*caller_state)(uint32_t tid);
+    /* Whether an error is better for this caller than a further wait. May be
+     * NULL. */
+    bool (*must_not_wait)(void *context, uint32_t tid);
     /* Send the reply to a request: 0 or a negative errno. */
     void (*reply)(void *context, uint64_t unique, int rc);
     /* Called at each tick while a request, other than a wait for a lock, has
      * taken over a second. May be NULL. */
     void (*note_stall)(void *context);
-    void *context; /* borrowed, for the last two */
+    void *context; /* borrowed, for the last three */
 };
 
 #define INFLIGHT_LOCK_WAIT_SIZE 88u

@@ -139,6 +139,14 @@ bool manager_is_in_unit(uint32_t tid, const char *prefix)
     return is;
 }
 
+/* A shell that enters a container can be in that scope too, but it has another
+ * session. */
+bool manager_has_thread(uint32_t tid)
+{
+    return tid != 0 && getsid((pid_t)tid) == 1 &&
+           manager_is_in_unit(tid, "init.scope");
+}
+
 /* The name of the process's unit if it has that suffix, or NULL. The caller
  * frees it. */
 static char *unit_of(pid_t pid, const char *suffix)

@@ -46,6 +46,9 @@ void manager_notify_ready(void);
 /* Whether the name of the thread's unit begins with `prefix`. 0: this one. */
 bool manager_is_in_unit(uint32_t tid, const char *prefix);
 
+/* Whether the thread is systemd's own, or belongs to one of its generators. */
+bool manager_has_thread(uint32_t tid);
+
 /* Whether the process is in a service. 0: this one. */
 bool manager_is_in_service(pid_t pid);
 
