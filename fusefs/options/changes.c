@@ -30,6 +30,13 @@ bool changes_are_possible(const char *name)
         "express",
         "log_level",
         "log_file",
+        "atime",
+        "noatime",
+        "norelatime",
+        "strictatime",
+        "nostrictatime",
+        "diratime",
+        "nodiratime",
     };
 
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {

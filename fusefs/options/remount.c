@@ -26,6 +26,9 @@
 #define ATTEMPTS_MAX 300u
 #define ATTEMPT_MS   100
 
+/* mount(8) keeps the flags that a remount does not name. */
+#define DEFAULT_FLAGS "suid,dev,exec,symfollow,atime,relatime,"
+
 struct comparison {
     const char *wanted;  /* borrowed: as from option_list_describe() */
     const char *running; /* likewise */
@@ -250,7 +253,8 @@ int remount_run(const struct options *options,
     if (rc != 0 || geteuid() != 0) {
         return rc;
     }
-    if (asprintf(&flags, "remount,%s%s%s%s%s",
+    if (asprintf(&flags, "remount,%s%s%s%s%s%s",
+                 is_complete ? DEFAULT_FLAGS : "",
                  is_shared && options->client.read_only ? "bind," : "",
                  options->client.read_only ? "ro" : "rw",
                  options->nosymfollow ? ",nosymfollow" : "",

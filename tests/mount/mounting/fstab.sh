@@ -75,7 +75,7 @@ mount -o remount,ro "$mnt"
 exits 1 "Read-only file system" touch "$mnt/other"
 mount -o remount,rw "$mnt"
 touch "$mnt/other"
-for option in sync strictatime inotify legacy_inode_numbers; do
+for option in sync inotify legacy_inode_numbers; do
     exits 32 "cannot change the option '${option%=*}'" mount -o "remount,ro,$option" "$mnt"
 done
 touch "$mnt/other" || fail "a refused remount has changed the flags"
