@@ -162,15 +162,18 @@ static bool is_among(const char *name, char *const *names, const char *suffix)
     return names != NULL && *names != NULL;
 }
 
-/* As manager_unit_waits_for(), or a negative errno. */
-static int waits_for(const struct unit *unit, const char *suffix)
+/* Returns whether a unit in the list, such as "After", has a job and a name
+ * that ends with `suffix`, or a negative errno. */
+static int has_job_in(const struct unit *unit,
+                      const char *list,
+                      const char *suffix)
 {
     sd_bus_message *jobs = NULL;
-    char **earlier = NULL;
+    char **others = NULL;
     const char *name;
     bool is_found = false;
     int rc = sd_bus_get_property_strv(unit->bus, MANAGER_NAME, unit->path,
-                                      UNIT_INTERFACE, "After", NULL, &earlier);
+                                      UNIT_INTERFACE, list, NULL, &others);
 
     rc = rc < 0 ? rc
                 : sd_bus_call_method(unit->bus, MANAGER_NAME, MANAGER_PATH,
@@ -180,19 +183,38 @@ static int waits_for(const struct unit *unit, const char *suffix)
     while (rc > 0 && !is_found) {
         rc = sd_bus_message_read(jobs, "(usssoo)", NULL, &name, NULL, NULL,
                                  NULL, NULL);
-        is_found = rc > 0 && is_among(name, earlier, suffix);
+        is_found = rc > 0 && is_among(name, others, suffix);
     }
-    free_names(earlier);
+    free_names(others);
     (void)sd_bus_message_unref(jobs);
     return rc < 0 ? rc : is_found;
 }
 
-bool manager_unit_waits_for(const char *mountpoint, const char *suffix)
+/* Returns whether its gabion-network@.target would wait, or a negative errno.
+ */
+static int waits_for_network(const struct unit *unit)
+{
+    struct unit target = { .bus = unit->bus };
+    int rc =
+        snprintf(target.name, sizeof target.name, "gabion-network@%.*s.target",
+                 (int)(strlen(unit->name) - strlen(".mount")), unit->name);
+
+    if (rc < 0 || (size_t)rc >= sizeof target.name) {
+        return 0;
+    }
+    rc = sd_bus_path_encode(MANAGER_PATH "/unit", target.name, &target.path);
+    rc = rc < 0 ? rc : has_job_in(&target, "After", "");
+    free(target.path);
+    return rc;
+}
+
+bool manager_unit_waits(const char *mountpoint)
 {
     struct unit unit;
     int rc = unit_open(&unit, mountpoint);
 
-    rc = rc < 0 ? rc : waits_for(&unit, suffix);
+    rc = rc < 0 ? rc : has_job_in(&unit, "After", "");
+    rc = rc != 0 ? rc : waits_for_network(&unit);
     unit_close(&unit);
     return rc > 0 || rc == -ETIMEDOUT;
 }
@@ -215,12 +237,21 @@ static int check_early_start(const struct unit *unit)
     if (rc != 0) {
         return rc < 0 ? rc : -EALREADY;
     }
-    rc = waits_for(unit, ".mount");
-    return rc > 0 ? -EAGAIN : rc;
+    rc = has_job_in(unit, "After", ".mount");
+    if (rc != 0) {
+        return rc < 0 ? rc : -EAGAIN;
+    }
+    rc = has_job_in(unit, "After", "");
+    if (rc <= 0) {
+        return rc < 0 ? rc : -EINPROGRESS;
+    }
+    rc = has_job_in(unit, "Before", "");
+    return rc > 0 ? -EALREADY : rc;
 }
 
 /* systemd merges the new job into the one that waits, which then ignores the
- * order too (job_merge_into_installed() in its source). */
+ * order too (job_merge_into_installed() in its source). No other job waits for
+ * it after that (job_compare()). */
 int manager_unit_hasten(const char *mountpoint)
 {
     struct unit unit;

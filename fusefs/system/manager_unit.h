@@ -16,16 +16,17 @@ bool manager_unit_is_stopped(const char *mountpoint);
 /* Whether it is known to be stopping. */
 bool manager_unit_is_stopping(const char *mountpoint);
 
-/* Whether it is ordered after a unit that has a job, and whose name ends with
- * `suffix`. Also true if systemd is too busy to reply. */
-bool manager_unit_waits_for(const char *mountpoint, const char *suffix);
+/* Whether it or its gabion-network@.target is ordered after a unit that has a
+ * job. Also true if systemd is too busy to reply. */
+bool manager_unit_waits(const char *mountpoint);
 
-/* Have its start run now, without regard to its order.
+/* Have its start run now, although its own file orders it after other units.
  *
  * Errors: -EAGAIN      it waits for another mount
  *         -ETIMEDOUT   systemd is busy
- *         -EINPROGRESS its start is running
- *         -EALREADY    no start is waiting, or that depends on a condition
+ *         -EINPROGRESS its start is running, or about to
+ *         -EALREADY    no start is waiting, or that depends on a condition, or
+ *                      other units wait for it
  *         those of sd-bus */
 MUST_CHECK int manager_unit_hasten(const char *mountpoint);
 

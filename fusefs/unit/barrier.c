@@ -1,6 +1,7 @@
 /* systemd takes any mount on the path for that of the unit, so nothing can be
  * mounted there during a restart, or after the unit has stopped at shutdown.
- * The directory is therefore immutable, and fanotify(7) refuses to open it.
+ * The directory is therefore immutable, and fanotify(7) refuses to open it and
+ * what it contains. If it is empty, it also loses its search permission.
  *
  * systemd can be slow to reply, and itself opens the directory. One thread
  * therefore follows the mount table, one answers fanotify, and one helps the
@@ -8,6 +9,7 @@
 #include "fusefs/unit/barrier.h"
 
 #include <assert.h>
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -20,14 +22,17 @@
 #include <string.h>
 #include <sys/fanotify.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/text/path.h"
 #include "common/thread/process.h"
 #include "fusefs/process/daemon.h"
+#include "fusefs/process/syslog_forwarder.h"
 #include "fusefs/system/manager.h"
 #include "fusefs/system/manager_unit.h"
 #include "fusefs/system/mountpoint.h"
@@ -42,6 +47,17 @@
 /* How long the boot waits for the cover to appear. */
 #define COVER_MS 30000
 
+/* A cover that has been on top for this long is not in the middle of an
+ * unmount. */
+#define EXPOSED_MS 3000
+
+/* How many local directories are watched, and how deep. The boot waits for the
+ * search. */
+#define WATCHED_MAX 1000u
+#define DEPTH_MAX   16u
+
+#define SEARCH_BITS (S_IXUSR | S_IXGRP | S_IXOTH)
+
 /* The generator sets this variable if the mount point may be a file. */
 #define IS_BIND "GABION_BARRIER_IS_BIND"
 
@@ -51,6 +67,7 @@ struct barrier {
     bool may_create;        /* the directory */
     /* Of the mount that has the directory; 0: none. For the main thread. */
     unsigned parent_id;
+    mode_t search_bits; /* that the directory has lost; likewise */
 };
 
 /* ------------------------------------------------------------ the directory */
@@ -69,6 +86,65 @@ static int set_immutable(int dir, bool is_immutable)
     return ioctl(dir, FS_IOC_SETFLAGS, &flags) == 0 ? 0 : -errno;
 }
 
+/* Mark the directory and those below it, as many as `*n_left` allows. Its own
+ * mark comes last, because that concerns its entries too. Returns whether it is
+ * empty. NOLINTNEXTLINE(misc-no-recursion) */
+static bool watch(int group, int dir, unsigned depth, unsigned *n_left)
+{
+    DIR *stream = fdopendir(dup(dir));
+    const struct dirent *entry;
+    bool is_empty = stream != NULL;
+
+    assert(depth <= DEPTH_MAX);
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
+    while (stream != NULL && *n_left > 0 && (entry = readdir(stream)) != NULL) {
+        int child = -1;
+
+        if (strcmp(entry->d_name, ".") == 0 ||
+            strcmp(entry->d_name, "..") == 0) {
+            continue;
+        }
+        is_empty = false;
+        if (depth < DEPTH_MAX &&
+            (entry->d_type == DT_DIR || entry->d_type == DT_UNKNOWN)) {
+            child = openat(dir, entry->d_name,
+                           O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+        }
+        if (child >= 0) {
+            (*n_left)--;
+            (void)watch(group, child, depth + 1, n_left);
+            (void)close(child);
+        }
+    }
+    if (stream != NULL) {
+        (void)closedir(stream);
+    }
+    if (group >= 0 &&
+        fanotify_mark(group, FAN_MARK_ADD,
+                      FAN_OPEN_PERM | FAN_ONDIR | FAN_EVENT_ON_CHILD, dir,
+                      NULL) != 0 &&
+        depth == 0) {
+        log_warn("cannot watch the directory error=\"%s\"", err_text(errno));
+    }
+    return is_empty;
+}
+
+/* Names in it then give EACCES instead of ENOENT. After a power failure, only
+ * the read permission shows what it had. */
+static void forbid_search(struct barrier *barrier, int dir)
+{
+    struct stat status;
+
+    if (fstat(dir, &status) == 0) {
+        mode_t mode = status.st_mode & ALLPERMS;
+
+        barrier->search_bits = (mode & SEARCH_BITS) != 0
+                                   ? mode & SEARCH_BITS
+                                   : mode >> 2 & SEARCH_BITS;
+        (void)fchmod(dir, mode & ~(mode_t)SEARCH_BITS);
+    }
+}
+
 /* The mark goes first, because it would make this process wait for itself. */
 static int open_unmarked(const struct barrier *barrier)
 {
@@ -83,6 +159,7 @@ static int open_unmarked(const struct barrier *barrier)
 static void protect(struct barrier *barrier)
 {
     unsigned parent_id = mountpoint_find_local_parent(barrier->mountpoint);
+    unsigned n_left = WATCHED_MAX;
     int dir;
     int rc;
 
@@ -95,15 +172,14 @@ static void protect(struct barrier *barrier)
         dir = open_unmarked(barrier);
     }
     barrier->parent_id = dir != -ENOENT ? parent_id : 0;
+    barrier->search_bits = 0;
+    if (dir >= 0 && watch(barrier->group, dir, 0, &n_left)) {
+        forbid_search(barrier, dir);
+    }
     rc = dir >= 0 ? set_immutable(dir, true) : dir;
     if (rc != 0 && rc != -ENOENT) {
         log_warn("cannot make the directory immutable error=\"%s\"",
                  err_text(rc));
-    }
-    if (dir >= 0 && barrier->group >= 0 &&
-        fanotify_mark(barrier->group, FAN_MARK_ADD, FAN_OPEN_PERM | FAN_ONDIR,
-                      dir, NULL) != 0) {
-        log_warn("cannot watch the directory error=\"%s\"", err_text(errno));
     }
     if (dir >= 0) {
         (void)close(dir);
@@ -113,9 +189,14 @@ static void protect(struct barrier *barrier)
 static void unprotect(const struct barrier *barrier)
 {
     int dir = barrier->parent_id != 0 ? open_unmarked(barrier) : -1;
+    struct stat status;
 
     if (dir >= 0) {
         (void)set_immutable(dir, false);
+        if (barrier->search_bits != 0 && fstat(dir, &status) == 0) {
+            (void)fchmod(dir,
+                         (status.st_mode & ALLPERMS) | barrier->search_bits);
+        }
         (void)close(dir);
     }
 }
@@ -134,7 +215,7 @@ static bool is_taken_for_mount(const struct barrier *barrier, int dir)
     (void)statx(dir, "", AT_EMPTY_PATH, 0, &status);
     return (status.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 ||
            readlink(link, path, sizeof path - 1) < 0 ||
-           strcmp(path, barrier->mountpoint) == 0;
+           path_is_within(path, barrier->mountpoint);
 }
 
 /* systemd does not reply while it begins the last phase of a shutdown. */
@@ -182,8 +263,8 @@ static void *answer_all(void *context)
 
 /* ----------------------------------------------------------------- the boot */
 
-/* The unit is ordered after the network, but its cover needs only the mounts
- * that it is ordered after. The cover then waits for all the rest. */
+/* Hold the boot back until the cover is there. That needs only the mounts that
+ * the unit is ordered after, and then waits for all the rest. */
 static void *hasten(void *context)
 {
     const struct barrier *barrier = context;
@@ -217,6 +298,31 @@ static void start_thread(void *(*run)(void *), struct barrier *barrier)
         _exit(EXIT_FAILURE);
     }
     (void)pthread_detach(thread);
+}
+
+/* ------------------------------------------------------------- a dead cover */
+
+/* systemd takes it for the mount, which a signal or fusermount3 has removed. */
+static void report_dead_cover(const char *mountpoint)
+{
+    if (mountpoint_is_covered(mountpoint) &&
+        !manager_unit_is_stopping(mountpoint) &&
+        mountpoint_is_dead(mountpoint)) {
+        log_error("the mount has been disconnected; restart its unit "
+                  "mountpoint=%s",
+                  mountpoint);
+    }
+}
+
+static void log_under_mount_unit(const char *mountpoint)
+{
+    int fd;
+
+    syslog_forwarder_set_mountpoint(mountpoint);
+    if (syslog_forwarder_start(&fd) == 0) {
+        (void)dup2(fd, STDERR_FILENO);
+        (void)close(fd);
+    }
 }
 
 /* ------------------------------------------------------------------ the end */
@@ -269,7 +375,9 @@ static bool serve(struct barrier *barrier)
           .events = POLLPRI },
     };
     int64_t end_ms = INT64_MAX;
+    int64_t report_ms = INT64_MAX;
 
+    log_under_mount_unit(barrier->mountpoint);
     protect(barrier);
     if (barrier->group >= 0) {
         start_thread(answer_all, barrier);
@@ -277,9 +385,17 @@ static bool serve(struct barrier *barrier)
     start_thread(hasten, barrier);
     while (clock_mono_ms() < end_ms) {
         (void)poll(polled, sizeof polled / sizeof *polled,
-                   end_ms == INT64_MAX ? -1 : CHECK_MS);
+                   end_ms == INT64_MAX && report_ms == INT64_MAX ? -1
+                                                                 : CHECK_MS);
         if (polled[1].revents != 0) {
             protect(barrier);
+            report_ms = mountpoint_is_covered(barrier->mountpoint)
+                            ? MIN(report_ms, clock_mono_ms() + EXPOSED_MS)
+                            : INT64_MAX;
+        }
+        if (clock_mono_ms() >= report_ms) {
+            report_dead_cover(barrier->mountpoint);
+            report_ms = INT64_MAX;
         }
         if (polled[0].revents != 0) {
             polled[0].fd = -1;
@@ -303,8 +419,8 @@ int barrier_run(const char *mountpoint)
     }
     (void)pthread_setname_np(pthread_self(), "gabion-barrier");
     barrier.may_create = getenv(IS_BIND) == NULL; /* NOLINT: one thread */
-    barrier.group =
-        fanotify_init(FAN_CLASS_CONTENT | FAN_CLOEXEC, O_RDONLY | O_CLOEXEC);
+    barrier.group = fanotify_init(FAN_CLASS_CONTENT | FAN_CLOEXEC,
+                                  O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (barrier.group < 0) {
         log_warn("without fanotify, the directory can be listed while its unit "
                  "restarts");
@@ -312,5 +428,6 @@ int barrier_run(const char *mountpoint)
     if (serve(&barrier)) {
         unprotect(&barrier);
     }
+    syslog_forwarder_drain();
     _exit(EXIT_SUCCESS); /* the other threads still use `barrier` */
 }

@@ -130,7 +130,7 @@ static int await_command(struct cover *cover)
         }
         if (cover->is_stopping) {
             (void)kill(cover->command, SIGTERM);
-        } else if (is_early && !manager_unit_waits_for(cover->mountpoint, "")) {
+        } else if (is_early && !manager_unit_waits(cover->mountpoint)) {
             code = start_command(cover);
         }
         if (cover->daemon.report_fd >= 0 &&

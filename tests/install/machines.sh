@@ -103,6 +103,8 @@ await_target() {
     wait_inside systemctl is-active multi-user.target || fail "the boot has not ended: $(inside systemctl list-jobs)"
     ! inside systemctl is-active emergency.target >/dev/null || fail "the boot is in emergency mode"
     ! inside journalctl --boot --quiet --grep='ordering cycle' || fail "systemd has dropped a job"
+    # A container's journal lacks the first messages.
+    [ "$(inside systemctl is-active {local-fs,sysinit,basic,network}.target | sort -u)" = active ] || fail "the boot has left out a target"
 }
 
 compose
@@ -121,6 +123,8 @@ unit watcher.service sysinit.target '[Unit]' ConditionPathExists=/srv/watch Defa
     '[Service]' "ExecStart=python3 -S /srv/watcher.py \"$where\" /srv/log"
 unit app.service multi-user.target '[Unit]' ConditionPathExists=/srv/watch "$order" StartLimitIntervalSec=0 '[Service]' "$hardening" \
     "ExecStart=bash /srv/app \"$where/site\""
+unit first.service multi-user.target '[Unit]' ConditionPathExists=/srv/watch "$order" '[Service]' Type=oneshot \
+    "ExecStart=sh -c 'findmnt -no FSTYPE \"$where\" | tail -n 1 >/srv/first'"
 unit last.service multi-user.target '[Unit]' 'After=remote-fs.target app.service' '[Service]' RemainAfterExit=yes ExecStart=true \
     'ExecStop=touch /run/stopping'
 cp "$top/tests/install/watcher.py" "$root/srv"
@@ -171,6 +175,9 @@ fi
 patience=$((patience + 30)) await_target
 if [ "$server" != gone ]; then
     wait_inside test -e "$where/marker" || fail "the mount does not connect"
+    if [[ $options != *@(mount-timeout|automount)* && $order$options != After*@(nofail|bg)* ]]; then
+        run "a service has started before the connection" 'grep -x fuse.gabion /srv/first'
+    fi
     wait_inside grep -q ^file- /srv/log || fail "the watcher does not reach the mount"
     # The watcher makes the mount busy now and then, and the unit then stays active.
     restart='until systemctl restart "$0"; do systemctl is-active "$0"; sleep 0.1; done; test -e "$0/marker"'

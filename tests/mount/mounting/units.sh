@@ -110,6 +110,9 @@ run "killing the parent too" 'kill -9 $(pgrep --full "^/sbin/mount.gabion.* host
     ! grep -Eqsx "gabion-(fusefs|respawn)" /proc/$pid/comm || echo $pid; done)'
 await_status /mnt/short "disconnected.*restart its unit"
 run "restarting a dead mount" 'systemctl restart /mnt/short; test -e /mnt/short/file'
+run "fusermount3" 'fusermount3 -uz /mnt/short'
+await_status /mnt/short "disconnected.*restart its unit"
+run "restarting its cover" 'systemctl restart /mnt/short; test -e /mnt/short/file'
 
 echo "the bare mount point"
 wait_inside systemctl is-active gabion-barrier@mnt-short || fail "there is no barrier"
@@ -117,7 +120,8 @@ run "it takes a file after a stop" 'systemctl stop /mnt/short; until ls /mnt/sho
 run "an unmount leaves a mount" 'systemctl start /mnt/short; umount /mnt/short; if findmnt /mnt/short; then exit 1; fi'
 run "it can be listed after a failure" 'sed -i s,host1:/short,host1:/missing, /etc/fstab; systemctl daemon-reload
 if systemctl start /mnt/short || ls /mnt/short; then exit 1; fi'
-run "it cannot be removed" 'systemctl stop gabion-barrier@mnt-short; rmdir /mnt/short
+run "a name in it seems to be missing" 'setpriv --reuid 1000 stat /mnt/short/file 2>&1 | grep "Permission denied"'
+run "it cannot be removed" 'systemctl stop gabion-barrier@mnt-short; test "$(stat -c %a /mnt/short)" = 755; rmdir /mnt/short
 sed -i s,host1:/missing,host1:/short, /etc/fstab; systemctl daemon-reload; systemctl start /mnt/short'
 
 echo "reloads"
@@ -126,6 +130,11 @@ options='getfattr -n system.gabion.options --only-values /mnt/short'
 run "a new option" "exec 3>/mnt/short/open; sed -i /short/s/_netdev/\&,timeout=70s/ /etc/fstab; $reload; echo text >&3
 $options | grep -x timeout=70000; $options | grep -x hard=0"
 run "an option is removed" "sed -i /short/s/,timeout=70s// /etc/fstab; $reload; $options | grep -x hard=1"
+flags='noexec,noatime,nosymfollow'
+run "new flags" "sed -i /short/s/_netdev/\&,$flags/ /etc/fstab; $reload; findmnt -no VFS-OPTIONS /mnt/short | grep -x rw,$flags
+$options | grep -x noatime=2"
+run "flags are removed" "sed -i /short/s/,$flags// /etc/fstab; $reload; findmnt -no VFS-OPTIONS /mnt/short | grep -x rw,relatime
+$options | grep -x noatime=0"
 run "an option that needs a restart" "sed -i /short/s/_netdev/\&,btime/ /etc/fstab; if $reload; then exit 1; fi
 systemctl restart /mnt/short; $options | grep -x btime=1"
 
@@ -224,11 +233,15 @@ until [ -s /mnt/gabion/home/unsaved ]; do sleep 0.1; done
 systemctl stop gabion-storaged@1'
 await_status /mnt/gabion "waiting for a quorum of metadata shard 0 on host1"
 await_status /mnt/session "waiting for a quorum"
-# systemd's own generator looks up the path of each line, which waits if it leads through a mount.
-run "a reload waits for the cluster" 'cp /etc/fstab /run/fstab; sed -i /inner/d /etc/fstab
-timeout 60 systemctl daemon-reload; cp /run/fstab /etc/fstab'
+await_status "/mnt/late r" "waiting for a quorum"
+run "a reload waits for the cluster, or detaches the inner mount" 'timeout 60 systemctl daemon-reload
+systemctl is-active "/mnt/late r/inner"; systemctl show --property=SourcePath "/mnt/late r/inner" | grep /etc/fstab'
+run "systemd waits for the cluster" 'timeout 60 systemd-run --quiet -p ConditionPathExists=/mnt/hard/file true; timeout 60 systemctl is-active /mnt/hard'
+run "a service does not wait" 'systemd-run --quiet --wait timeout 2 stat /mnt/hard/file && exit 1; test $? = 124'
 inside sh -c 'printf "%s\r\n" "/mnt/short /mnt/bound none bind" "host1:/missing /mnt/missing gabion nosharecache" >>/etc/fstab'
 inside sh -c 'mkdir /mnt/disk /mnt/local; printf "host1:/hand %s\n" "/mnt/disk/files gabion noauto" "/mnt/local gabion noauto,nonempty" >>/etc/fstab'
+inside sh -c 'mkdir -p /mnt/left/old/empty; printf "%s\n" "host1:/hand /mnt/left gabion noauto" "tmpfs /mnt/short/memory tmpfs defaults" \
+    "gabion-fusefs#host1:/hand /mnt/fuse fuse nosharecache,x-systemd.before=local-fs.target" >>/etc/fstab'
 kill_client /hard # its successor waits for the cluster
 power_off 85 # systemd would kill a unit after 90 s
 
@@ -239,6 +252,9 @@ wait_inside grep -qx line /mnt/gabion/home/unsaved || fail "the shutdown has los
 inside test -e /mnt/short/file || fail "the short line does not mount at boot"
 inside test -e /mnt/bound/file || fail "a bind mount of it is missing"
 run "those lines have failed a target" 'systemctl is-active local-fs.target; systemctl is-active remote-fs.target'
+run "a local filesystem inside the mount is missing" 'mountpoint /mnt/short/memory'
+run "a line for mount.fuse is not mounted" 'test -e /mnt/fuse/file; systemctl is-active gabion-barrier@mnt-fuse'
+run "a local directory below a mount point can be used" 'if ls /mnt/left/old/empty || (echo text >/mnt/left/old/empty/file); then exit 1; fi'
 run "the bind mount has no barrier" 'systemctl stop /mnt/bound; if touch /mnt/bound/local; then exit 1; fi'
 run "a line with noauto has no barrier" 'if ls /mnt/session || touch /mnt/session/local; then exit 1; fi
 touch /mnt/local/file
