@@ -2,8 +2,10 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <glob.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <systemd/sd-bus.h>
 #include <unistd.h>
@@ -141,17 +143,62 @@ int scope_enter(const char *mountpoint, struct errmsg *msg)
     return rc;
 }
 
-int scope_move_out_of_service(pid_t top, const char *mountpoint)
+/* A process belongs to the thread that has started it. */
+static void add_children_of_threads(struct process_set *family, pid_t process)
+{
+    glob_t lists = { .gl_pathc = 0 };
+    char text[64];
+
+    (void)snprintf(text, sizeof text, "/proc/%d/task/*/children", (int)process);
+    (void)glob(text, GLOB_NOSORT, NULL, &lists); /* NOLINT: no tilde */
+    for (size_t i = 0; i < lists.gl_pathc; i++) {
+        FILE *list = fopen(lists.gl_pathv[i], "re");
+
+        while (list != NULL && fscanf(list, "%20s", text) == 1) {
+            process_set_add_family(family, (pid_t)strtol(text, NULL, 10));
+        }
+        if (list != NULL) {
+            (void)fclose(list);
+        }
+    }
+    globfree(&lists);
+}
+
+/* Move those of the family that are in a service. */
+static int move_family(pid_t top, const char *mountpoint)
 {
     struct process_set family = { .n = 0 };
+    size_t n_kept = 0;
+    int rc;
+
+    process_set_add_family(&family, top);
+    rc = family.n > 0 ? 0 : -ESRCH;
+    for (size_t i = 0; i < family.n; i++) {
+        add_children_of_threads(&family, family.threads[i]);
+    }
+    for (size_t i = 0; i < family.n; i++) {
+        if (manager_is_in_service(family.threads[i])) {
+            family.threads[n_kept++] = family.threads[i];
+        }
+    }
+    if (n_kept > 0) {
+        rc = move(&(struct process_set){ family.threads, n_kept }, mountpoint);
+    }
+    process_set_free(&family);
+    return rc;
+}
+
+int scope_move_out_of_service(pid_t top, const char *mountpoint)
+{
     int rc;
 
     assert(top > 0);
     if (!manager_is_available() || !manager_is_in_service(top)) {
         return 0;
     }
-    process_set_add_family(&family, top);
-    rc = family.n > 0 ? move(&family, mountpoint) : -ESRCH;
-    process_set_free(&family);
+    rc = move_family(top, mountpoint);
+    if (rc == 0) { /* a process may have started meanwhile */
+        (void)move_family(top, mountpoint);
+    }
     return rc;
 }

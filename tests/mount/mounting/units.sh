@@ -206,7 +206,8 @@ until [ -e /run/mounted ]; do sleep 0.1; done
 mount -t gabion host1:/private /mnt/hand
 service=$(systemctl show --value --property=MainPID private)
 test "$(stat -c %d:%i /mnt/hand/file)" = "$(nsenter --mount -t $service stat -c %d:%i /mnt/hand/file)"'
-run "the mount has ended with the service" 'systemctl stop private; echo after >/mnt/hand/file; sync /mnt/hand/file
+run "a process of the client has stayed in the service" 'systemctl stop private; if systemctl is-failed private; then exit 1; fi'
+run "the mount has ended with the service" 'echo after >/mnt/hand/file; sync /mnt/hand/file
 umount /mnt/hand; systemctl start /mnt/gabion'
 
 echo "a cluster that is late"
