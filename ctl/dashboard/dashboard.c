@@ -8,10 +8,13 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
+#include <sys/random.h>
 
 #include "common/clock.h"
 #include "common/config.h"
+#include "common/encoding.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "ctl/dashboard/events.h"
@@ -145,6 +148,7 @@ static int set_up_server(const struct dashboard_options *options,
         .tls_certificate = options->tls_certificate,
         .tls_key = options->tls_key,
         .login = options->login,
+        .token = options->token,
         .on_read = wake,
     };
     struct errmsg why = { "out of memory" };
@@ -169,6 +173,24 @@ static int set_up_server(const struct dashboard_options *options,
 int dashboard_check(const struct dashboard_options *options, struct errmsg *msg)
 {
     return set_up_server(options, NULL, msg);
+}
+
+int dashboard_choose_token(struct dashboard_options *options,
+                           struct errmsg *msg)
+{
+    const char *given =
+        getenv(DASHBOARD_TOKEN_VARIABLE); /* NOLINT: one thread */
+    uint8_t bytes[DASHBOARD_TOKEN_LENGTH / 2];
+
+    if ((given == NULL || strlen(given) != DASHBOARD_TOKEN_LENGTH ||
+         encoding_from_hex(given, sizeof bytes, bytes) != 0) &&
+        getrandom(bytes, sizeof bytes, 0) != sizeof bytes) {
+        errmsg_set(msg, "cannot create the dashboard's token: %s",
+                   err_text(errno));
+        return -EIO;
+    }
+    encoding_to_hex(bytes, sizeof bytes, options->token);
+    return 0;
 }
 
 /* Take the first sample in the foreground, to report a wrong identity or an

@@ -8,6 +8,11 @@
 
 #define DASHBOARD_PORT 7600
 
+#define DASHBOARD_TOKEN_LENGTH 32u
+
+/* Passes the token of `gabion server` to each start of its dashboard. */
+#define DASHBOARD_TOKEN_VARIABLE "GABION_DASHBOARD_TOKEN"
+
 /* All pointers are borrowed. The paths may be NULL. */
 struct dashboard_options {
     const char *const *seeds; /* addresses of nodes; at least one */
@@ -17,7 +22,13 @@ struct dashboard_options {
     const char *tls_certificate, *tls_key;
     const char *login;   /* the file of users and passwords */
     const char *history; /* the file that keeps the history across restarts */
+    char token[DASHBOARD_TOKEN_LENGTH + 1]; /* of dashboard_choose_token() */
 };
+
+/* Take the token from its variable, or else create a random one.
+ * Errors, described in `msg`: -EIO no random numbers are available */
+MUST_CHECK int dashboard_choose_token(struct dashboard_options *options,
+                                      struct errmsg *msg);
 
 /* Check the options without opening anything. Errors, described in `msg`:
  * -EINVAL, -ENOMEM */

@@ -10,7 +10,8 @@ static const char help[] =
     "Serve a read-only web page that shows the cluster's health and what to do about\n"
     "it, capacity, hosts and disks, repairs, load, clients and recent events. It runs\n"
     "until it is interrupted, also while the cluster is unreachable. An address other\n"
-    "than loopback needs --tls-certificate, --tls-key and --login.\n"
+    "than loopback needs --tls-certificate, --tls-key and --login. Without --login,\n"
+    "users other than root and the command's own need the address that it prints.\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS
     "  --listen ADDRESS:PORT\n"
@@ -45,11 +46,12 @@ static int check(struct tree_call *call, struct errmsg *msg)
 static int run(const struct tree_call *call, struct errmsg *msg)
 {
     struct dashboard_options *options = call->request;
+    int rc = dashboard_choose_token(options, msg);
 
     options->seeds = (const char *const *)call->seeds;
     options->n_seeds = call->n_seeds;
     options->identity = call->identity;
-    return dashboard_run(options, call->file, msg);
+    return rc != 0 ? rc : dashboard_run(options, call->file, msg);
 }
 
 const struct tree_group dashboard_group = {

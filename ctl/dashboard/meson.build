@@ -6,6 +6,7 @@ ctl_sources += files(
   'events.c',
   'history.c',
   'login.c',
+  'peer_user.c',
   'repair_progress.c',
   's3_view.c',
   'sample.c',

@@ -1,9 +1,14 @@
-/* On loopback the server needs no login, so it must not answer a page from
- * another site whose name has been pointed at 127.0.0.1 (DNS rebinding). The
- * browser sends that name as the Host header, and the server accepts only names
- * of the loopback interface. */
+/* The document has names from private directories. Without a login, which only
+ * loopback allows, the server therefore sends it to root and to its own user,
+ * who can read its identity anyway, and to other users only for a token.
+ *
+ * The browser of those two needs no secret, so the server must not answer a
+ * page from another site whose name has been pointed at 127.0.0.1 (DNS
+ * rebinding). The browser sends that name as the Host header, and the server
+ * accepts only names of the loopback interface. */
 #include "ctl/dashboard/web_server.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <microhttpd.h>
 #include <pthread.h>
@@ -19,6 +24,7 @@
 #include "common/thread/lock_guard.h"
 #include "ctl/dashboard/assets.h"
 #include "ctl/dashboard/login.h"
+#include "ctl/dashboard/peer_user.h"
 
 #define CONNECTIONS_MAX          512u
 #define CONNECTIONS_PER_PEER_MAX 128u
@@ -34,8 +40,9 @@ struct web_server {
     struct MHD_Daemon *daemon; /* owned */
     char *certificate, *key;   /* owned: PEM; NULL: no TLS */
     struct login login;        /* without users: no login */
+    const char *token;         /* borrowed; NULL: there is a login */
     bool is_loopback;
-    char url[RPC_TARGET_SIZE_MAX + 32];
+    char url[RPC_TARGET_SIZE_MAX + 128];
     void (*on_read)(void *context);
     void *context; /* borrowed, for on_read */
     struct log_limit login_failures;
@@ -215,6 +222,25 @@ static bool is_logged_in(struct web_server *server,
     return false;
 }
 
+static bool may_read_state(const struct web_server *server,
+                           struct MHD_Connection *connection)
+{
+    const char *token =
+        MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "token");
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+    uid_t uid;
+
+    assert((server->token == NULL) == (server->login.n > 0));
+    if (server->token == NULL ||
+        (token != NULL && strlen(token) == strlen(server->token) &&
+         digest_is_equal(token, server->token, strlen(token)))) {
+        return true;
+    }
+    return info != NULL && peer_user_get(info->connect_fd, &uid) == 0 &&
+           (uid == 0 || uid == geteuid());
+}
+
 /* An MHD_AccessHandlerCallback. The first call has the headers. A response that
  * is queued then closes the connection, so a valid request is answered by the
  * last call.
@@ -252,6 +278,11 @@ static enum MHD_Result serve(void *context,
         strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
         return refuse(connection, MHD_HTTP_METHOD_NOT_ALLOWED,
                       "The dashboard is read-only. Use GET or HEAD.\n");
+    }
+    if (strcmp(path, STATE_PATH) == 0 && !may_read_state(server, connection)) {
+        return refuse(connection, MHD_HTTP_FORBIDDEN,
+                      "Open the address with the token that Gabion has printed "
+                      "at its last start.\n");
     }
     *request_state = server;
     return MHD_YES;
@@ -351,10 +382,12 @@ static void set_url(struct web_server *server, const char *listen)
     const union MHD_DaemonInfo *info =
         MHD_get_daemon_info(server->daemon, MHD_DAEMON_INFO_BIND_PORT);
 
-    (void)snprintf(server->url, sizeof server->url, "%s://%.*s:%u/",
+    (void)snprintf(server->url, sizeof server->url, "%s://%.*s:%u/%s%s",
                    server->key != NULL ? "https" : "http",
                    (int)(strrchr(listen, ':') - listen), listen,
-                   info != NULL ? info->port : 0u);
+                   info != NULL ? info->port : 0u,
+                   server->token != NULL ? "?token=" : "",
+                   server->token != NULL ? server->token : "");
 }
 
 int web_server_start(const struct web_server_config *config,
@@ -374,6 +407,8 @@ int web_server_start(const struct web_server_config *config,
     }
     (void)pthread_mutex_init(&server->lock, NULL);
     server->is_loopback = rpc_address_is_loopback(config->listen);
+    server->token = config->login == NULL ? config->token : NULL;
+    assert(server->token == NULL || server->token[0] != '\0');
     server->on_read = config->on_read;
     server->context = config->context;
     rc = read_secrets(server, config, msg);

@@ -14,6 +14,9 @@ struct web_server_config {
     /* Paths of PEM files, or both NULL for plain HTTP. */
     const char *tls_certificate, *tls_key;
     const char *login; /* path for login_load(); NULL: no login */
+    /* Without a login, the secret in the URL that users other than root and the
+     * process's own need for /api/state. Borrowed until web_server_stop(). */
+    const char *token;
 
     /* Called on the server's thread for each request of /api/state. */
     void (*on_read)(void *context);
@@ -34,7 +37,8 @@ MUST_CHECK int web_server_start(const struct web_server_config *config,
                                 struct web_server **ret_server,
                                 struct errmsg *msg);
 
-/* The address for a browser. Borrowed from the server. */
+/* The address for a browser, with the token if one applies. Borrowed from the
+ * server. */
 const char *web_server_url(const struct web_server *server);
 
 /* Replace the document at /api/state. The server takes over `json`, a string

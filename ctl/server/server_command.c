@@ -224,6 +224,9 @@ static int check(struct tree_call *call, struct errmsg *msg)
     if (rc == 0) {
         rc = dashboard_check(web, msg);
     }
+    if (rc == 0 && web->listen != NULL) {
+        rc = dashboard_choose_token(web, msg);
+    }
     return rc == 0 ? s3_user_read_pair(&options->pair, msg) : rc;
 }
 

@@ -134,6 +134,11 @@ static int run_dashboard(const struct child *child)
     struct server_disks *disks = child->context;
     struct command command = { 0 };
 
+    /* All users can read a command line. NOLINTNEXTLINE: one thread */
+    if (setenv(DASHBOARD_TOKEN_VARIABLE, disks->options->dashboard.token, 1) !=
+        0) {
+        return EXIT_FAILURE;
+    }
     add_word(&command, "", "gabion");
     add_word(&command, "", "dashboard");
     add_service_words(&command, disks, disks->options->dashboard.listen);

@@ -168,8 +168,11 @@ void server_welcome_print_ready(struct server_disks *disks)
                      scheme, options->s3);
     }
     if (options->dashboard.listen != NULL) {
-        (void)printf("dashboard: %s://%s/\n", scheme,
-                     options->dashboard.listen);
+        bool has_login = options->dashboard.login != NULL;
+
+        (void)printf("dashboard: %s://%s/%s%s\n", scheme,
+                     options->dashboard.listen, has_login ? "" : "?token=",
+                     has_login ? "" : options->dashboard.token);
     }
     (void)fflush(stdout);
 }

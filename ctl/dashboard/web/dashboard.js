@@ -467,7 +467,7 @@ function showStale(reason) {
 async function poll() {
   try {
     // A URL that contains a login would be refused by fetch().
-    const url = new URL("api/state", location.origin + location.pathname);
+    const url = new URL(`api/state${location.search}`, location.origin + location.pathname);
     const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     if (response.ok) {
       const age = Number(response.headers.get("Age"));

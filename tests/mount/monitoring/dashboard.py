@@ -187,7 +187,7 @@ def check_unreachable(page):
 
 
 def check_own_resources(page):
-    url = page.evaluate("location.href")
+    url = page.evaluate("location.origin") + "/"
     loaded = page.evaluate("performance.getEntriesByType('resource').map((e) => e.name)")
     assert f"{url}dygraph.min.js" in loaded and all(name.startswith(url) for name in loaded), loaded
     errors = page.errors()

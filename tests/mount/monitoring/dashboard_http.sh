@@ -38,6 +38,17 @@ state_has() {
     [ "$(request "$url/api/state")" = 200 ] && grep -qF "$1" "$work/body"
 }
 
+printed_token() {
+    sed -En "s,^dashboard at http://.*:$web/\?token=([0-9a-f]{32})$,\1,p" "$work/out"
+}
+
+# user_gets STATUS UID PATH
+user_gets() {
+    local status
+    status=$(setpriv --reuid="$2" --regid="$2" --clear-groups curl -qgs --noproxy '*' -m 60 -o /dev/null -w '%{http_code}' "$url$3")
+    [ "$status" = "$1" ] || fail "user $2 gets status $status, not $1, for $url$3"
+}
+
 # refuses EXIT-STATUS TEXT OPTION...
 refuses() {
     local rc=0
@@ -49,7 +60,8 @@ echo "it starts before the cluster, and finds it later"
 cluster init
 url=http://127.0.0.1:$web
 start --listen "$web" --history "$work/history"
-grep -qx "dashboard at $url/" "$work/out" || fail "$(cat "$work/out")"
+token=$(printed_token)
+[ -n "$token" ] || fail "$(cat "$work/out")"
 state_has '"health":"unreachable"' || fail "$(cat "$work/body")"
 cluster up >/dev/null
 wait_until 120 state_has '"health":"healthy"' || fail "$(cat "$work/body")"
@@ -69,6 +81,13 @@ done
 expect_status 404 --path-as-is "$url/../history"
 refuses 1 "$web" --listen "$web"
 
+echo "other users need the token"
+user_gets 200 1001 /
+user_gets 200 1001 "/api/state?token=$token"
+for query in '' '?token' '?token=' "?token=${token%?}" "?token=${token%?}x" "?token=${token}0"; do
+    user_gets 403 1001 "/api/state$query"
+done
+
 echo "the history survives a restart"
 cluster stop 1
 wait_until 60 state_has 'node 1 went down' || fail "$(cat "$work/body")"
@@ -76,7 +95,14 @@ stop
 cluster start 1
 start --listen "$web" --history "$work/history"
 state_has 'node 1 went down' || fail "$(cat "$work/body")"
+user_gets 403 1001 "/api/state?token=$token"
 stop
+if [ -e /proc/net/if_inet6 ] && grep -q ' lo$' /proc/net/if_inet6; then
+    start --listen "[::1]:$web"
+    url="http://[::1]:$web" user_gets 200 0 /api/state
+    url="http://[::1]:$web" user_gets 403 1001 /api/state
+    stop
+fi
 sed -i 's/\(_history":"\)[0-9a-f]*/\1000000000000000a/' "$work/history"
 refuses 1 "is the history of cluster 000000000000000a" --listen "$web" --history "$work/history"
 refuses 1 "not a history file" --listen "$web" --history "$work/cluster/cluster.conf"

@@ -50,8 +50,21 @@ for command in 'exit 0' 'A=1 cat' /bin/cat; do
 done
 refuses 'ports with --address' second
 refuses 'choose another with --s3' second --address 127.0.0.1:7900
+# The image opens plain S3 in a network of its own, but not in the machine's, which has this setting.
+GABION_CONTAINER=1 refuses '0.0.0.0:9000' second --address 127.0.0.1:7900
+mount -t tmpfs tmpfs /proc/sys/net/core
+touch /proc/sys/net/core/netdev_max_backlog
+GABION_CONTAINER=1 refuses '127.0.0.1:9000' second --address 127.0.0.1:7900
+umount /proc/sys/net/core
 [ -z "$(ss -Hltn | awk '$4 !~ /127\.0\.0\.1/')" ] || fail "a port is not on loopback: $(ss -Hltn)"
 curl -fsS --noproxy '*' http://127.0.0.1:7600/ | contains -i gabion || fail "no dashboard"
+state=$(sed -n 's,^dashboard: \(.*\)/?,\1/api/state?,p' "$log")
+get_as() { # UID URL
+    setpriv --reuid "$1" --regid "$1" --clear-groups curl -qfsS --noproxy '*' "$2"
+}
+get_as 1001 "$state" | contains '"health"' || fail "the printed token is refused"
+expect_error 403 get_as 1001 "${state%\?*}"
+get_as 65534 "${state%\?*}" | contains '"health"' || fail "the server's user needs the token"
 head -c 2M /dev/urandom >"$work/cat"
 s3 photos -X PUT
 s3 photos/cat -T "$work/cat"
