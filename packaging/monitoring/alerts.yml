@@ -293,26 +293,26 @@ groups:
           summary: The recovery point of a mirror is too old
           description: See "gabion mirror status" for the directory and the cause.
       - alert: GabionBackupLate
-        expr: max by (cluster, path, location) (gabion_backup_late{command="send"}) > 0
+        expr: max by (cluster, backup) (gabion_backup_late{command="send"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The newest backup of {{ $labels.path }} is too old
-          description: See "gabion status" for the location and the cause.
+          summary: A directory has no recent backup
+          description: See "gabion status" for the directory, the location and the cause.
       - alert: GabionBackupUnverified
-        expr: max by (cluster, path, location) (gabion_backup_late{command="verify"}) > 0
+        expr: max by (cluster, backup) (gabion_backup_late{command="verify"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The backups of {{ $labels.path }} have not been verified for too long
-          description: See "gabion status" for the location and the cause.
+          summary: The backups of a directory have not been verified for too long
+          description: See "gabion status" for the directory, the location and the cause.
       - alert: GabionBackupFailed
-        expr: max by (cluster, path, location) (gabion_backup_failed) > 0
+        expr: max by (cluster, backup) (gabion_backup_failed) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The last backup of {{ $labels.path }}, or its verification, has failed
-          description: See "gabion status" for the location and the cause.
+          summary: The last backup of a directory, or its verification, has failed
+          description: See "gabion status" for the directory, the location and the cause.
       - alert: GabionSpaceKept
         expr: >-
           sum by (cluster) (gabion_shard_snapshot_bytes + gabion_shard_trash_bytes)
@@ -324,23 +324,23 @@ groups:
           summary: "Space is low, and snapshots and the trash keep {{ $value | humanize1024 }}B"
           description: See "gabion snapshot list" and "gabion trash list".
       - alert: GabionQuotaBytesNearlyUsed
-        expr: max by (cluster, kind, id, path) (gabion_quota_used_bytes / gabion_quota_limit_bytes) >= 0.9
+        expr: max by (cluster, kind, id) (gabion_quota_used_bytes / gabion_quota_limit_bytes) >= 0.9
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: >-
-            The {{ $labels.kind }} {{ or $labels.path $labels.id }} uses {{ $value | humanizePercentage }}
+            The {{ $labels.kind }} {{ $labels.id }} uses {{ $value | humanizePercentage }}
             of its quota of bytes
-          description: Delete files, or raise the limit with "gabion quota set".
+          description: Find it with "gabion quota list". Delete files, or raise the limit with "gabion quota set".
       - alert: GabionQuotaFilesNearlyUsed
-        expr: max by (cluster, kind, id, path) (gabion_quota_used_files / gabion_quota_limit_files) >= 0.9
+        expr: max by (cluster, kind, id) (gabion_quota_used_files / gabion_quota_limit_files) >= 0.9
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: >-
-            The {{ $labels.kind }} {{ or $labels.path $labels.id }} uses {{ $value | humanizePercentage }}
+            The {{ $labels.kind }} {{ $labels.id }} uses {{ $value | humanizePercentage }}
             of its quota of files
-          description: Delete files, or raise the limit with "gabion quota set".
+          description: Find it with "gabion quota list". Delete files, or raise the limit with "gabion quota set".
 
   - name: gabion-certificates
     rules:

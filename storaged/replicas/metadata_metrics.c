@@ -189,6 +189,7 @@ static void write_catalog(FILE *page, const struct page_figures *all)
     }
 }
 
+/* Every local user can read the metrics, so they have no path or location. */
 static void write_backups(FILE *page, const Gabion__ListSnapshotsReply *list)
 {
     static const char *const gauges[][2] = {
@@ -204,9 +205,9 @@ static void write_backups(FILE *page, const Gabion__ListSnapshotsReply *list)
             const Gabion__BackupJob *job = list->backup[j / 2];
             const Gabion__BackupReport *report =
                 j % 2 == 0 ? job->stored : job->verified;
+            char number[24];
             const struct metric_label labels[] = {
-                { "path", job->path },
-                { "location", job->location },
+                { "backup", number },
                 { "command", report == job->stored ? "send" : "verify" },
             };
             const double values[] = {
@@ -215,7 +216,8 @@ static void write_backups(FILE *page, const Gabion__ListSnapshotsReply *list)
                 *report->failure != '\0',
             };
 
-            metric_sample(page, gauges[i][0], labels, 3, values[i]);
+            (void)snprintf(number, sizeof number, "%zu", j / 2 + 1);
+            metric_sample(page, gauges[i][0], labels, 2, values[i]);
         }
     }
 }

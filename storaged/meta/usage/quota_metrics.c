@@ -1,32 +1,12 @@
+/* Every local user can read the metrics, so they name directories by their
+ * inode numbers, as a mount shows them. */
 #include "storaged/meta/usage/quota_metrics.h"
 
 #include <inttypes.h>
-#include <limits.h>
-#include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "cluster/usage/quota.h"
 #include "common/metrics.h"
-
-struct label_text {
-    char text[3 * PATH_MAX + 2];
-};
-
-/* Prometheus rejects a whole page for one label that is not UTF-8, so paths are
- * percent-encoded. */
-static void encode(const char *prefix,
-                   ProtobufCBinaryData path,
-                   struct label_text *ret_label)
-{
-    char *end = stpcpy(ret_label->text, prefix);
-
-    for (size_t i = 0; i < path.len && i < PATH_MAX; i++) {
-        uint8_t byte = path.data[i];
-
-        end += snprintf(
-            end, 4, byte < ' ' || byte > '~' || byte == '%' ? "%%%02X" : "%c",
-            byte);
-    }
-}
 
 static void write_largest(const Gabion__ListQuotasReply *figures, FILE *page)
 {
@@ -35,11 +15,12 @@ static void write_largest(const Gabion__ListQuotasReply *figures, FILE *page)
     metric_begin(page, name, METRIC_GAUGE,
                  "File data below each of the largest directories of the root");
     for (size_t i = 0; figures != NULL && i < figures->n_largest; i++) {
-        struct label_text path;
+        char id[24];
 
-        encode("/", figures->largest[i]->name, &path);
-        metric_sample(page, name, &(struct metric_label){ "path", path.text },
-                      1, (double)figures->largest[i]->bytes);
+        (void)snprintf(id, sizeof id, "%" PRIu64,
+                       ino_to_st_ino(figures->largest[i]->ino));
+        metric_sample(page, name, &(struct metric_label){ "id", id }, 1,
+                      (double)figures->largest[i]->bytes);
     }
 }
 
@@ -50,17 +31,17 @@ static void write_quota(const Gabion__Quota *quota,
 {
     const uint64_t values[] = { quota->bytes, quota->files, quota->bytes_max,
                                 quota->files_max };
-    struct label_text path;
     char id[24];
-    const struct metric_label labels[] = { { "kind",
-                                             quota_kind_name(quota->kind) },
-                                           { "id", id },
-                                           { "path", path.text } };
+    const struct metric_label labels[] = {
+        { "kind", quota_kind_name(quota->kind) }, { "id", id }
+    };
 
-    (void)snprintf(id, sizeof id, "%" PRIu64, quota->id);
-    encode("", quota->path, &path);
+    (void)snprintf(id, sizeof id, "%" PRIu64,
+                   quota->kind == GABION__QUOTA_KIND__QUOTA_DIRECTORY
+                       ? ino_to_st_ino(quota->id)
+                       : quota->id);
     if (column < 2 || values[column] != 0) {
-        metric_sample(page, name, labels, 3, (double)values[column]);
+        metric_sample(page, name, labels, 2, (double)values[column]);
     }
 }
 

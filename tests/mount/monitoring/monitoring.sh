@@ -23,9 +23,9 @@ eval "$(cluster s3 --set-s3 "metrics=127.0.0.1:$gateway_port,config=$work/s3.con
 wait_healthy "at the start"
 
 # Some series begin with their first event.
-mkdir "$mnt/directory"
-gabion quota set / --bytes 1T --files 1M >/dev/null
-gabion send /directory --to "$work/backup" >/dev/null
+mkdir "$mnt/confidential"
+gabion quota set /confidential --bytes 1T --files 1M >/dev/null
+gabion send /confidential --to "$work/confidential-backup" >/dev/null
 dd if=/dev/urandom of="$mnt/file" bs=1M count=2 conv=fsync status=none
 remount
 cat "$mnt/file" >/dev/null
@@ -38,6 +38,15 @@ has_all_series() {
         python3 "$here/monitoring.py" "$shipped" "$work/series" >"$work/said" 2>&1
 }
 wait_until 120 has_all_series || fail "$(cat "$work/said")"
+! grep confidential "$work/series" || fail "all local users can read these names"
+
+has_inode_number() {
+    python3 "$helpers/metrics.py" $(seq $((port + 10001)) "$gateway_port") |
+        contains "^$1{.*id=\"$(stat -c %i "$mnt/confidential")\""
+}
+for metric in gabion_quota_limit_bytes gabion_directory_bytes; do
+    wait_until 120 has_inode_number $metric || fail "$metric lacks the inode number"
+done
 
 # scripts/reference reads the metrics from the source, so compare its result with what is served.
 for served in $(seq $((port + 10001)) "$gateway_port"); do
