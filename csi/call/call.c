@@ -169,8 +169,7 @@ static int set_lock(const struct call *call, const char *key, short type)
 
 static int open_locks(struct call *call)
 {
-    /* Users reach .snapshots only if they may search all its ancestors. */
-    if (mkdirat(call->directory, CLAIMS, 0711) != 0 && errno != EEXIST) {
+    if (mkdirat(call->directory, CLAIMS, 0700) != 0 && errno != EEXIST) {
         return call_fail_system(call, errno, "create", CLAIMS);
     }
     call->locks = call_keep(

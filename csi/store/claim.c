@@ -12,7 +12,8 @@
  * a pending record.
  *
  * A repeated creation therefore purges what it finds, and starts again. Pods
- * get claims/ID/data, so they cannot reach the record. */
+ * get claims/ID/data, so they cannot reach the record. That directory is open
+ * to all users, and its parents keep out those of the machines. */
 #include "csi/store/claim.h"
 
 #include <assert.h>
@@ -234,7 +235,7 @@ static int fill(struct call *call,
                 struct snapshot *source)
 {
     const char *data = id_to_path(call, claim->id);
-    int rc = make_directory(call, home_of(call, claim->id), 0711);
+    int rc = make_directory(call, home_of(call, claim->id), 0700);
 
     if (rc == 0) {
         rc = make_directory(call, data, 0777); /* a pod may run as any user */

@@ -3,9 +3,11 @@
 #include "csi/store/remover.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/log.h"
 
@@ -38,6 +40,18 @@ static int purge(const struct driver *driver, const char *name)
     return rc;
 }
 
+/* Release 0.6.0 let all users search the parents of its claims. */
+static void close_claims(struct call *call)
+{
+    int fd = call_open(call, CLAIMS);
+    struct stat st;
+
+    if (fd >= 0 && fstat(fd, &st) == 0 && (st.st_mode & ALLPERMS) == 0711 &&
+        fchmod(fd, 0700) != 0) {
+        log_warn("cannot make the claims private yet: %s", err_text(errno));
+    }
+}
+
 static int64_t step(void *context)
 {
     const struct remover_thread *thread = context;
@@ -48,6 +62,7 @@ static int64_t step(void *context)
 
     call_init(&call, thread->driver);
     if (call_enter(&call) == 0) {
+        close_claims(&call);
         n = scandirat(call.directory, CLAIMS_PENDING, &entries, NULL, NULL);
     }
     call_close(&call);

@@ -477,13 +477,18 @@ def _():
     controller.delete("film")
 
 
+def mode_of(path):
+    return stat.S_IMODE(os.stat(path).st_mode)
+
+
 @section("A pod sees only its own claim, also through .. and .snapshots")
 def _():
     in_parallel(controller.create, ["mine", "yours"], 2)
     write(f"{data('yours')}/secret", b"secret")
     pod = node.publish("mine", target("mine"))
-    assert stat.S_IMODE(os.stat(pod).st_mode) == 0o777
+    assert mode_of(pod) == 0o777
     write(f"{pod}/own", b"own")
+    assert mode_of(f"{ROOT}/claims") == mode_of(f"{ROOT}/claims/mine") == 0o700
     controller.snapshot("yours", "of-yours")
     controller.snapshot("mine", "of-mine")
     gabion("snapshot", "create", ROOT, "of-all")
@@ -497,9 +502,11 @@ def _():
     assert os.path.samefile(f"{pod}/..", target(""))
     gabion("snapshot", "delete", f"{ROOT}@of-all")
     node.unpublish("mine", pod)
+    os.chmod(f"{ROOT}/claims", 0o711)  # as release 0.6.0 has created it
     for volume in "mine", "yours":
         controller.call("DeleteSnapshot", id=f"{volume}@of-{volume}")
         controller.delete(volume)
+    wait_until(lambda: mode_of(f"{ROOT}/claims") == 0o700, "all users reach the claims")
 
 
 @section("DeleteVolume: a tree of any depth goes, and what its links refer to stays")
