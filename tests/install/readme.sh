@@ -58,6 +58,22 @@ SED
     grep -q '^Gabion is ready' "$work/home/said" || fail "the README runs no server"
 }
 
+# Before the quick start ends, root uses the variables that it has printed, and another user tries the same.
+add_other_user() {
+    chmod 711 "$work"
+    install "$build"/{ctl/gabion,transfer/gabion-transfer} "$work/gabion"
+    sed -i '$i . ./other' "$work/gabion/commands"
+    cat >"$work/gabion/other" <<'END'
+(eval "$(grep '^    export ' ../said)" && gabion client add pc pc.pem && gabion send /@first >stream)
+as_other() { setpriv --reuid=1001 --regid=1001 --clear-groups "$@"; }
+as_other ./gabion --version
+for command in 'send /@first' 'snapshot create / other'; do
+    as_other ./gabion $command --cluster 127.0.0.1:7701 >stream && exit 1
+done
+[ -z "$(as_other find build/dev-cluster -readable)" ]
+END
+}
+
 with_build() {
     [ "$(grep -m 2 -o '^    [^ ]*' "$top/README.md" | xargs)" = "scripts/quickstart scripts/test" ] ||
         fail "the README does not begin with the commands that mount and test"
@@ -65,12 +81,13 @@ with_build() {
     git -C "$top" ls-files -z | tar -C "$top" -c --null -T - | tar -C "$work/gabion" -x
     write_commands "$work/gabion"
     mkdir "$work/gabion/build" "$work/mnt"
-    ln -s "$build"/{storaged,fusefs,ctl,gateway} "$work/gabion/build/"
+    ln -s "$build"/{storaged,fusefs,ctl,gateway,transfer} "$work/gabion/build/"
     printf '#!/bin/sh\n' >"$work/gabion/scripts/build"
     sed -i "s,/mnt/,$work/mnt/,g" "$work/gabion/commands"
+    add_other_user
     isolated env -C "$work/gabion" bash -eux commands >"$work/said" ||
         fail "a command of the README failed"
-    grep -qx 'The dashboard is at http://127.0.0.1:7600/' "$work/said" || fail "no address of the dashboard"
+    grep -qx 'The dashboard is at http://127.0.0.1:7600/?token=[0-9a-f]*' "$work/said" || fail "no address of the dashboard"
     run_server
 }
 
