@@ -99,18 +99,16 @@ int config_parse_addresses(const char *text,
     }
 }
 
-/* Remove the scheme and the final slash of a URL. Returns the new length. */
+/* Remove the scheme and the final slash of an HTTP URL. Returns the new length.
+ * An HTTPS URL stays invalid, because an address cannot turn on TLS. */
 static size_t strip_url(const char **text, size_t length)
 {
-    static const char *const schemes[] = { "http://", "https://" };
+    static const char scheme[] = "http://";
+    size_t n = strlen(scheme);
 
-    for (size_t i = 0; i < sizeof schemes / sizeof *schemes; i++) {
-        size_t n = strlen(schemes[i]);
-
-        if (length > n && strncasecmp(*text, schemes[i], n) == 0) {
-            *text += n;
-            return length - n - ((*text)[length - n - 1] == '/');
-        }
+    if (length > n && strncasecmp(*text, scheme, n) == 0) {
+        *text += n;
+        return length - n - ((*text)[length - n - 1] == '/');
     }
     return length;
 }

@@ -118,6 +118,7 @@ refuses 3 "needs TLS and a login" --listen ":$web" "${tls[@]}"
 refuses 3 "needs TLS and a login" --listen ":$web" --login "$work/users"
 refuses 3 "give both" --tls-key "$work/key"
 refuses 3 "--listen" --listen 127.0.0.1:99999
+refuses 3 "--listen" --listen "https://127.0.0.1:$web" # it would serve plain HTTP
 refuses 1 "PEM format" --listen "$web" --tls-certificate "$work/users" --tls-key "$work/key"
 (umask 077 && echo ann:short >"$work/weak" && echo '# nobody' >"$work/empty")
 refuses 1 "weak:1: the password is too short" --listen "$web" --login "$work/weak"
