@@ -8,6 +8,21 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* Only the machine's initial network namespace has this setting. */
+#define HOST_NETWORK_FILE "/proc/sys/net/core/netdev_max_backlog"
+
+static bool is_image(void)
+{
+    return getenv("GABION_CONTAINER") != NULL; /* NOLINT: no thread sets any */
+}
+
+const char *host_container_listen(bool has_tls)
+{
+    return is_image() && (has_tls || access(HOST_NETWORK_FILE, F_OK) != 0)
+               ? "0.0.0.0"
+               : "127.0.0.1";
+}
+
 /* A volume may be on the same device as the root, so this compares the mounts.
  * Before Linux 5.8 their ids are 0, and only the devices can differ. */
 static bool is_on_root_mount(const char *dir)
@@ -35,7 +50,7 @@ int host_container_check(const char *const *dirs,
     const char *inside = NULL;
     bool has_volume = false;
 
-    if (getenv("GABION_CONTAINER") == NULL) { /* NOLINT: no thread sets any */
+    if (!is_image()) {
         return 0;
     }
     for (size_t i = 0; i < n; i++) {

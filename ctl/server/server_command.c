@@ -9,6 +9,7 @@
 #include "cli/command_list.h"
 #include "common/config.h"
 #include "common/rpc_address.h"
+#include "ctl/host/host_container.h"
 #include "ctl/identity/s3_user.h"
 #include "ctl/notify/notify.h"
 #include "ctl/policy/nines.h"
@@ -172,6 +173,7 @@ static int parse_address(struct tree_call *call,
 /* `*ret_address` is NULL if the option turns the service off. */
 static int read_listen(struct tree_call *call,
                        const char *option,
+                       const char *host,
                        uint16_t port,
                        const char **ret_address,
                        struct errmsg *msg)
@@ -181,8 +183,8 @@ static int read_listen(struct tree_call *call,
     int rc = 0;
 
     if (text == NULL || !config_is_off(text)) {
-        rc = config_parse_listen(text != NULL ? text : "127.0.0.1", port,
-                                 &address, msg);
+        rc = config_parse_listen(text != NULL ? text : host, port, &address,
+                                 msg);
     }
     if (address != NULL && rpc_address_port(address) == 0) {
         errmsg_set(msg, "--%s needs a port other than 0", option);
@@ -197,7 +199,9 @@ static int check(struct tree_call *call, struct errmsg *msg)
 {
     struct server_options *options = call->request;
     struct dashboard_options *web = &options->dashboard;
-    int rc = read_listen(call, "s3", S3_PORT, &options->s3, msg);
+    const char *host =
+        host_container_listen(tree_call_option(call, "tls-key") != NULL);
+    int rc = read_listen(call, "s3", host, S3_PORT, &options->s3, msg);
 
     options->config = tree_call_option(call, "dir");
     options->metadata = tree_call_option(call, "metadata");
@@ -219,7 +223,8 @@ static int check(struct tree_call *call, struct errmsg *msg)
         rc = notify_check_shell(msg);
     }
     if (rc == 0) {
-        rc = read_listen(call, "dashboard", DASHBOARD_PORT, &web->listen, msg);
+        rc = read_listen(call, "dashboard", "127.0.0.1", DASHBOARD_PORT,
+                         &web->listen, msg);
     }
     if (rc == 0) {
         rc = dashboard_check(web, msg);

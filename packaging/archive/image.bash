@@ -45,7 +45,7 @@ make_image() {
   $platform,
   "created": "$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)",
   "config": {
-    "Entrypoint": ["gabion", "server", "--s3", "0.0.0.0:9000"],
+    "Entrypoint": ["gabion", "server"],
     "Cmd": ["/data"],
     "Env": ["PATH=/usr/local/bin:/usr/local/sbin", "GABION_CONTAINER=1"],
     "ExposedPorts": {"9000/tcp": {}},
