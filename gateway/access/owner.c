@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cluster/map/s3_owner.h"
+
 #include "gateway/auth/users.h"
 #include "gateway/http/text.h"
 
@@ -175,9 +177,9 @@ bool owner_has_rights(const struct s3_request *request,
     if (user == NULL) {
         return false;
     }
-    return creator != 0
-               ? user_has_id(user, creator)
-               : user->uid == bucket->info.uid && user->uid != USER_NOBODY;
+    return creator != 0 ? user_has_id(user, creator)
+                        : user->uid == bucket->info.uid &&
+                              !s3_owner_is_shared(user->uid);
 }
 
 uint64_t owner_of_object(struct s3_request *request,
@@ -204,7 +206,7 @@ static const struct user *find_bucket_owner(struct s3_request *request,
     if (owner_has_rights(request, bucket, NULL)) {
         return request->user;
     }
-    return bucket->info.uid != USER_NOBODY
+    return !s3_owner_is_shared(bucket->info.uid)
                ? users_find_uid(request, bucket->info.uid)
                : NULL;
 }

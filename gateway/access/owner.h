@@ -7,7 +7,7 @@
  *   another one;
  * - the user that created the bucket through S3;
  * - for a directory that a mount created, the users that have its uid, unless
- *   that is USER_NOBODY, which unrelated users share by default. */
+ *   unrelated users share that by default: see cluster/map/s3_owner.h. */
 #pragma once
 
 #include <stdint.h>
