@@ -40,11 +40,6 @@ bool client_is_confined(const struct client_new *client)
            client->squash != GABION__SQUASH__SQUASH_NONE;
 }
 
-static bool is_world_writable(const struct client_new *client)
-{
-    return !client->has_owner && !client->is_read_only;
-}
-
 static int check_names(const char *path, struct errmsg *msg)
 {
     for (; path != NULL; path = strchr(path + 1, '/')) {
@@ -104,8 +99,7 @@ static int register_client(struct rpc_client *rpc,
                            struct errmsg *msg)
 {
     Gabion__Confines confines;
-    struct bulk_owner owner = { client->uid, client->gid,
-                                is_world_writable(client) ? 01777 : 0755 };
+    struct bulk_owner owner = { client->uid, client->gid, 0700 };
     struct role removal = *role;
     struct errmsg other;
     int rc;
@@ -126,12 +120,10 @@ static int register_client(struct rpc_client *rpc,
         confines.root = place->ino;
         rc = client_change(rpc, map, *role, &confines, msg);
     }
-    if (rc == 0 && is_world_writable(client) && client->notices != NULL) {
+    if (rc == 0 && !client->has_owner && client->notices != NULL) {
         (void)fprintf(client->notices,
-                      "Created %s with mode 1777: all users can create files "
-                      "in it, as in /tmp.\n"
-                      "To give it to one user, run chown and chmod 755 on a "
-                      "mount, or use --owner.\n",
+                      "Created %s with mode 0700, so only root can use it.\n"
+                      "To admit other users, run chown or chmod on a mount.\n",
                       client->path);
     }
     removal.id = 0;

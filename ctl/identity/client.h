@@ -33,8 +33,8 @@ MUST_CHECK int client_find(const struct cluster_map *map,
 
 /* Issue an identity for a new client and register the client with the cluster.
  * A directory that it is confined to is created with its ancestors, unless
- * another client is already confined to it. If a writable directory is given no
- * owner it gets mode 1777, because the ids of the client's users are unknown.
+ * another client is already confined to it. It gets mode 0700, and belongs to
+ * root unless it is given an owner.
  *
  * Errors, described in `msg`: those of create_identity(), to_planner() and
  * volume_create_root(); -EEXIST the client name or the file already exists, or

@@ -23,17 +23,17 @@ add_client notes --path /home/ann/notes --squash all
 gabion client list | sort | diff - <(printf '%s\n' "ann /home/ann rw squash=none" \
     "notes /home/ann/notes rw squash=all" "web /home/ann ro squash=none") || fail "gabion client list"
 
-# Missing parents are created, and an ordinary user can write to the new directory.
+# Missing parents are created, and only its owner can use the new directory.
 touch_as() { # UID DIRECTORY
     (cd "$2" && setpriv --reuid="$1" --regid="$1" --clear-groups touch "of-$1")
 }
 add_client bob --path /srv/users/bob --owner 1234:50
 add_client eve --path /srv/users/eve 2>"$work/notice"
-grep -q 'mode 1777' "$work/notice" || fail "no notice about the mode: $(cat "$work/notice")"
+grep -q 'mode 0700' "$work/notice" || fail "no notice about the mode: $(cat "$work/notice")"
 add_client www --path /home/ann/sites/www --mode ro
 expect_error "omit --owner" add_client x --path /srv/users/bob --owner 1
 owners=$(stat -c %u:%g:%a "$mnt"/{srv,srv/users,srv/users/{bob,eve},home/ann/sites/www} | paste -sd' ')
-[ "$owners" = "0:0:755 0:0:755 1234:50:755 0:0:1777 0:0:755" ] || fail "owners and modes: $owners"
+[ "$owners" = "0:0:755 0:0:755 1234:50:700 0:0:700 0:0:700" ] || fail "owners and modes: $owners"
 mount_as bob /srv/users/bob "$ann"
 touch_as 1234 "$ann"
 expect_error "Permission denied" touch_as 1235 "$ann"
@@ -43,6 +43,8 @@ has_no_client() {
 }
 wait_until 60 has_no_client "$ann" || fail "a client that logs to syslog does not exit"
 mount_as eve /srv/users/eve "$ann"
+expect_error "Permission denied" touch_as 1235 "$ann"
+chown 1235 "$ann"
 touch_as 1235 "$ann"
 fusermount3 -u "$ann"
 
