@@ -9,11 +9,11 @@
 #include "cli/admin/client_change.h"
 #include "cli/admin/newest_map.h"
 #include "cli/argument_values.h"
+#include "cluster/map/s3_owner.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "common/sorted.h"
 #include "ctl/identity/s3_key.h"
-
-#define NOBODY 65534u
 
 /* ------------------------------------------------------------------ output */
 
@@ -106,7 +106,7 @@ static int check_client(const struct cluster_client_entry *client,
     return 0;
 }
 
-/* Take the owner of the client's directory, unless that is root. */
+/* Take the owner of the client's directory, unless that is root or shared. */
 static int inherit_owner(const struct tree_call *call,
                          const struct cluster_client_entry *client,
                          struct cluster_s3_user *user,
@@ -122,7 +122,8 @@ static int inherit_owner(const struct tree_call *call,
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    if (reply->info[0]->attr->uid != 0) {
+    if (reply->info[0]->attr->uid != 0 &&
+        !s3_owner_is_shared(reply->info[0]->attr->uid)) {
         user->uid = reply->info[0]->attr->uid;
         user->gid = reply->info[0]->attr->gid;
     }
@@ -164,9 +165,12 @@ static int prepare_client(struct tree_call *call,
                           struct cluster_client_entry *ret_client,
                           struct errmsg *msg)
 {
+    uint32_t shared = call->map->feature_level >= FEATURE_LEVEL_DORMANCY
+                          ? S3_OWNER_DEFAULT
+                          : S3_OWNER_NOBODY;
     struct cluster_s3_user user = {
-        .uid = wanted->has_owner ? wanted->uid : NOBODY,
-        .gid = wanted->has_owner ? wanted->gid : NOBODY,
+        .uid = wanted->has_owner ? wanted->uid : shared,
+        .gid = wanted->has_owner ? wanted->gid : shared,
     };
     const struct cluster_client_entry *entry;
     int rc;

@@ -14,9 +14,9 @@ MUST_CHECK int s3_user_remove(const struct tree_call *call, struct errmsg *msg);
 /* Give the client `wanted->name` an identity, in place of any that it has. If
  * no client has the name, add one as `wanted` describes it. The owner in
  * `wanted` becomes the owner of the user's files. For a new user, its default
- * is the owner of the client's directory, or nobody if there is none or it
- * belongs to root. `call->map` must be a reference of the caller's own, and is
- * replaced by a newer one.
+ * is the owner of the client's directory, or that of cluster/map/s3_owner.h if
+ * there is none or it belongs to root or nobody. `call->map` must be a
+ * reference of the caller's own, and is replaced by a newer one.
  *
  * Errors: -EEXIST the client has other restrictions than the requested ones */
 MUST_CHECK int s3_user_put(struct tree_call *call,

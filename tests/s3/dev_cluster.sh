@@ -48,5 +48,14 @@ gabion s3 user remove ann
 wait_until 120 gives 403 "$ann" GET /ann/key || fail "the removed key still works"
 grep -q '^ann ' <<<"$(gabion client list)" || fail "the client was removed with its key"
 
+# Users without an owner share a uid. It gives nothing to an account, or to one of them.
+gabion s3 user add web --path /buckets/www >/dev/null
+gabion s3 user add app >/dev/null
+web=$(cluster s3 web) app=$(cluster s3 app)
+gives 200 "$web" PUT /www/key && gives 200 "$app" PUT /app && gives 200 "$app" PUT /app/key || fail "cannot store objects"
+owners=$(stat -c %u:%g:%a "$mnt"/buckets/{www,app}{,/key} | xargs)
+[ "$owners" = "65535:65535:700 65535:65535:600 65535:65535:700 65535:65535:600" ] || fail "owners and modes: $owners"
+gives 403 "$app" GET /www/key && gives 403 "$app" PUT /www/other || fail "the shared uid owns a bucket"
+
 cluster down
 [ -z "$(cluster pids)" ] || fail "down left processes running"
