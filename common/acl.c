@@ -143,25 +143,26 @@ uint32_t acl_inherit(uint8_t *value, size_t size, uint32_t mode)
 
 /* The algorithm of acl(5). The mode has the owner's entry, the mask, and the
  * entry of others. */
-bool acl_allows_search(const uint8_t *value,
-                       size_t size,
-                       const struct acl_request *request)
+bool acl_allows(const uint8_t *value,
+                size_t size,
+                const struct acl_request *request,
+                uint32_t wanted)
 {
     uint32_t mode = request->file_mode;
     bool is_member = false;
 
     if (request->uid == request->file_uid) {
-        return (mode & S_IXUSR) != 0;
+        return (mode >> 6 & wanted) == wanted;
     }
     if (size == 0) {
         is_member = request->is_in_group(request->context, request->file_gid);
-        return (mode & (is_member ? S_IXGRP : S_IXOTH)) != 0;
+        return (mode >> (is_member ? 3 : 0) & wanted) == wanted;
     }
     for (size_t i = 0; i < n_entries(size); i++) {
         unsigned tag = entry_tag(value, i);
         uint32_t id = tag == ACL_GROUP ? request->file_gid : entry_id(value, i);
-        bool allows = (entry_permissions(value, i) & S_IXOTH) != 0 &&
-                      (mode & S_IXGRP) != 0;
+        bool allows =
+            (entry_permissions(value, i) & mode >> 3 & wanted) == wanted;
 
         if (tag == ACL_USER && id == request->uid) {
             return allows;
@@ -174,5 +175,5 @@ bool acl_allows_search(const uint8_t *value,
             is_member = true;
         }
     }
-    return !is_member && (mode & S_IXOTH) != 0;
+    return !is_member && (mode & wanted) == wanted;
 }

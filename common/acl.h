@@ -45,8 +45,10 @@ struct acl_request {
     uint32_t file_uid, file_gid, file_mode;
 };
 
-/* Whether an unprivileged user may search a directory with this access ACL.
- * `size` is 0 if it has none. */
-bool acl_allows_search(const uint8_t *value,
-                       size_t size,
-                       const struct acl_request *request);
+/* Whether an unprivileged user has all the `wanted` permissions (S_IROTH,
+ * S_IWOTH, S_IXOTH) on a file with this access ACL. `size` is 0 if it has none.
+ */
+bool acl_allows(const uint8_t *value,
+                size_t size,
+                const struct acl_request *request,
+                uint32_t wanted);

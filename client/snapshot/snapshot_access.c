@@ -53,7 +53,7 @@ static int check_search(const struct fs_caller *caller,
     int rc = read_acl(caller, directory, &acl);
 
     if (rc == 0 &&
-        !acl_allows_search((uint8_t *)acl.data, acl.length, &request)) {
+        !acl_allows((uint8_t *)acl.data, acl.length, &request, S_IXOTH)) {
         rc = -EACCES;
     }
     free(acl.data);

@@ -1,8 +1,10 @@
 #include "gateway/access/access.h"
 
+#include <errno.h>
 #include <string.h>
 #include <strings.h>
 
+#include "gateway/access/admission.h"
 #include "gateway/access/decision.h"
 #include "gateway/access/owner.h"
 #include "gateway/access/s3_acl.h"
@@ -63,6 +65,18 @@ static enum s3_error check_expected_owner(struct s3_request *request,
                        "The bucket does not belong to %s.", expected);
     }
     return S3_OK;
+}
+
+/* Refuse a change of a key in a directory that is barred to the user. */
+static enum s3_error check_directories(struct s3_request *request,
+                                       const struct bucket *bucket,
+                                       const char *key)
+{
+    struct admission_view view = admission_view_of(request, bucket);
+    int rc = admission_find_bar(&view, key);
+
+    return rc > 0 ? s3_refuse(request, "file-mode", S3_ACCESS_DENIED)
+                  : s3_fail_errno(request, rc);
 }
 
 /* ---------------------------------------------------------- whole requests */
@@ -174,7 +188,7 @@ static enum s3_error check_request(struct s3_request *request,
     return check(&query);
 }
 
-enum s3_error access_authorize(struct s3_request *request)
+static enum s3_error check_rules(struct s3_request *request)
 {
     enum s3_error error;
 
@@ -203,6 +217,18 @@ enum s3_error access_authorize(struct s3_request *request)
                                 "x-amz-expected-bucket-owner");
 }
 
+enum s3_error access_authorize(struct s3_request *request)
+{
+    const struct action *action = action_of(request->operation, false);
+    enum s3_error error = check_rules(request);
+
+    if (error == S3_OK && action != NULL && action->scope == ACTION_ON_KEY &&
+        request->key != NULL) {
+        error = check_directories(request, request->bucket, request->key);
+    }
+    return error;
+}
+
 enum s3_error access_explain(struct s3_request *request,
                              const Gabion__S3__Object *record)
 {
@@ -217,7 +243,7 @@ enum s3_error access_explain(struct s3_request *request,
     if (request->operation == S3_OP_LIST_BUCKETS) {
         return access_lists_all_buckets(request) ? S3_OK : refuse(request);
     }
-    error = access_authorize(request);
+    error = check_rules(request);
     return error == S3_OK && request->key != NULL ? check(&query) : error;
 }
 
@@ -305,6 +331,21 @@ static enum s3_error check_source(struct s3_request *request,
                                 "x-amz-source-expected-bucket-owner");
 }
 
+enum s3_error access_check_file(struct s3_request *request,
+                                struct object_name name,
+                                struct object *object)
+{
+    struct admission_view view = admission_view_of(request, name.bucket);
+    int rc = admission_apply(&view, name.key, object);
+
+    if (rc == -ESTALE) {
+        return S3_SLOW_DOWN;
+    }
+    return rc == ADMISSION_REFUSED
+               ? s3_refuse(request, "file-mode", S3_ACCESS_DENIED)
+               : s3_fail_errno(request, rc);
+}
+
 typedef enum s3_error lookup_cb(struct s3_request *request,
                                 struct object_name name,
                                 struct object *ret_object);
@@ -320,6 +361,9 @@ static enum s3_error look_up(struct s3_request *request,
 
     if (error == S3_OK) {
         error = conceal(request, name, lookup(request, name, ret_object));
+    }
+    if (error == S3_OK) {
+        error = access_check_file(request, name, ret_object);
     }
     if (error == S3_OK) {
         query.object = ret_object->record;
@@ -346,10 +390,33 @@ enum s3_error access_open_object(struct s3_request *request,
 }
 
 struct object_change {
-    struct query query;
+    struct object_name name;
     object_edit_cb *edit;
     void *context;
 };
+
+/* Whether the writer of `query.object` has s3:PutObjectAcl for another reason
+ * than being its owner, which s3:PutObject alone makes it. As at Amazon, a
+ * bucket whose ACL lets everyone write takes any ACL. */
+static bool may_share(struct query query)
+{
+    struct s3_request anonymous = { 0 };
+    Gabion__S3__Object record = *query.object;
+    Gabion__S3__Acl acl = GABION__S3__ACL__INIT;
+    Gabion__S3__Grant grant = GABION__S3__GRANT__INIT, *grants = &grant;
+
+    grant.group = GRANTEE_ALL_USERS;
+    grant.permission = PERMISSION_WRITE_ACP;
+    acl.grant = &grants;
+    acl.n_grant =
+        s3_acl_grants(&anonymous, query.bucket, query.bucket->settings->acl,
+                      false, PERMISSION_WRITE)
+            ? 1
+            : 0;
+    record.acl = &acl;
+    query.object = &record;
+    return decide_as(query, S3_OP_PUT_OBJECT_ACL) == DECISION_ALLOWED;
+}
 
 /* A policy may restrict the new tags, which are known only after the edit. */
 static enum s3_error check_and_edit_object(struct s3_request *request,
@@ -357,15 +424,23 @@ static enum s3_error check_and_edit_object(struct s3_request *request,
                                            void *context)
 {
     const struct object_change *change = context;
-    Gabion__S3__Object before = *object->record;
-    struct query query = change->query;
-    enum s3_error error;
+    struct query query = object_query(request, change->name);
+    enum s3_error error = access_check_file(request, change->name, object);
+    const Gabion__S3__Object before = *object->record;
 
     query.object = &before;
     query.is_preliminary = request->operation == S3_OP_PUT_OBJECT_TAGGING;
-    error = check(&query);
+    if (error == S3_OK) {
+        error = check(&query);
+    }
     if (error == S3_OK) {
         error = change->edit(request, object, change->context);
+    }
+    /* A grantee with WRITE_ACP has that right from the owner. */
+    if (error == S3_OK && request->operation == S3_OP_PUT_OBJECT_ACL &&
+        user_has_id(request->user, object->record->acl->owner) &&
+        s3_acl_shares_with_others(object->record->acl) && !may_share(query)) {
+        return refuse(request);
     }
     if (error == S3_OK && query.is_preliminary) {
         query.new_object = object->record;
@@ -381,8 +456,7 @@ enum s3_error access_update_object(struct s3_request *request,
                                    void *context,
                                    struct object *ret_object)
 {
-    struct object_change change = { object_query(request, name), edit,
-                                    context };
+    struct object_change change = { name, edit, context };
     enum s3_error error = object_update(request, name, check_and_edit_object,
                                         &change, ret_object);
 
@@ -408,9 +482,12 @@ enum s3_error access_check_delete(struct s3_request *request,
                                   struct object_name name)
 {
     struct query query = object_query(request, name);
+    enum s3_error error;
 
     query.operation = S3_OP_DELETE_OBJECT;
-    return check(&query);
+    error = check(&query);
+    return error != S3_OK ? error
+                          : check_directories(request, name.bucket, name.key);
 }
 
 enum s3_error access_check_upload(struct s3_request *request,
@@ -435,8 +512,7 @@ enum s3_error access_check_upload(struct s3_request *request,
 /* ------------------------------------------------- new objects and buckets */
 
 /* Authorize a new object. A policy that denies changes of ACLs or tags also
- * denies giving them to a new object. A caller with an identity policy could
- * evade that by sharing the object, so it needs the right to do so. */
+ * denies giving them to a new object. Sharing it needs s3:PutObjectAcl. */
 static enum s3_error check_new_object(struct s3_request *request,
                                       const struct put *put)
 {
@@ -447,9 +523,7 @@ static enum s3_error check_new_object(struct s3_request *request,
                            .object = put->record,
                            .new_object = put->record };
 
-    if (user_is_restricted(request->user) &&
-        s3_acl_shares_with_others(put->record->acl) &&
-        decide_as(query, S3_OP_PUT_OBJECT_ACL) != DECISION_ALLOWED) {
+    if (s3_acl_shares_with_others(put->record->acl) && !may_share(query)) {
         return refuse(request);
     }
     if ((put->record->acl->explicit_grants &&
@@ -512,7 +586,7 @@ static void drop_ignored_grants(struct s3_request *request, struct put *put)
 
     if ((request->bucket->settings->public_access_block & IGNORE_PUBLIC_ACLS) !=
             0 &&
-        s3_acl_is_public(acl) && decide(&query) != DECISION_ALLOWED) {
+        s3_acl_is_public(acl) && !may_share(query)) {
         acl->explicit_grants = false;
         acl->n_grant = 0;
     }
@@ -530,7 +604,22 @@ enum s3_error access_new_object(struct s3_request *request, struct put *put)
     put->mode = s3_acl_file_mode(put->record->acl);
     put->uid = user != NULL ? user->uid : request->bucket->info.uid;
     put->gid = user != NULL ? user->gid : request->bucket->info.gid;
-    return check_new_object(request, put);
+    error = check_new_object(request, put);
+    /* access_authorize() has seen every key but that of a form. */
+    return error == S3_OK && request->operation == S3_OP_POST_OBJECT
+               ? check_directories(request, request->bucket, put->key)
+               : error;
+}
+
+Gabion__S3__Bucket *access_default_bucket(struct arena *arena)
+{
+    Gabion__S3__Bucket *settings = annotation_new_bucket(arena);
+
+    settings->has_public_access_block = true;
+    settings->public_access_block = BLOCK_PUBLIC_ACLS | IGNORE_PUBLIC_ACLS |
+                                    BLOCK_PUBLIC_POLICY |
+                                    RESTRICT_PUBLIC_BUCKETS;
+    return settings;
 }
 
 enum s3_error access_new_bucket(struct s3_request *request,
@@ -544,9 +633,6 @@ enum s3_error access_new_bucket(struct s3_request *request,
     enum s3_error error = grants_from_headers(request, &grants);
 
     settings->acl->owner = request->user->id;
-    if (error == S3_OK) {
-        error = s3_acl_set(request, &bucket, &grants, settings->acl);
-    }
     if (error != S3_OK) {
         return error;
     }
@@ -556,6 +642,14 @@ enum s3_error access_new_bucket(struct s3_request *request,
             return s3_fail(request, S3_INVALID_ARGUMENT,
                            "Invalid object ownership: %s", ownership);
         }
+    }
+    error = s3_acl_set(request, &bucket, &grants, settings->acl);
+    if (error == S3_ACCESS_DENIED) { /* headers cannot name another owner */
+        request->error_message = NULL;
+        return S3_INVALID_BUCKET_ACL_WITH_BLOCK;
+    }
+    if (error != S3_OK) {
+        return error;
     }
     if (settings->ownership == OWNERSHIP_BUCKET_OWNER_ENFORCED &&
         s3_acl_is_shared(settings->acl)) {

@@ -5,7 +5,8 @@
  * handlers of such operations reach objects only through the functions below,
  * so the object that is checked is the object that is served.
  *
- * All functions may return S3_ACCESS_DENIED. decision.h has the rules. */
+ * All functions may return S3_ACCESS_DENIED. decision.h has the rules of S3,
+ * and admission.h says when the permissions of a mount apply as well. */
 #pragma once
 
 #include <stdint.h>
@@ -25,6 +26,13 @@ MUST_CHECK enum s3_error access_authorize(struct s3_request *request);
  * `request->verdict`, or after an error in `request->refusal`. */
 MUST_CHECK enum s3_error access_explain(struct s3_request *request,
                                         const Gabion__S3__Object *record);
+
+/* Apply admission.h to an object of object_stat() before access_explain(): void
+ * its ACL if that has ended, and refuse it if a mount would.
+ * Errors: S3_SLOW_DOWN it has been moved or removed meanwhile */
+MUST_CHECK enum s3_error access_check_file(struct s3_request *request,
+                                           struct object_name name,
+                                           struct object *object);
 
 /* Call bucket_update(), and authorize the request again on the settings that
  * `edit` is about to change. */
@@ -83,10 +91,14 @@ MUST_CHECK enum s3_error access_check_upload(struct s3_request *request,
 MUST_CHECK enum s3_error access_new_object(struct s3_request *request,
                                            struct put *put);
 
+/* The settings with which a bucket begins: they block all public access. */
+Gabion__S3__Bucket *access_default_bucket(struct arena *arena);
+
 /* For CreateBucket: set the `acl` and `ownership` of `settings` from the
  * request's headers, and return the mode and owner of the directory.
  *
- * Errors: as above for a bad ACL; S3_INVALID_BUCKET_ACL_WITH_OBJECT_OWNERSHIP
+ * Errors: as above for a bad ACL; S3_INVALID_BUCKET_ACL_WITH_OBJECT_OWNERSHIP;
+ *         S3_INVALID_BUCKET_ACL_WITH_BLOCK
  */
 MUST_CHECK enum s3_error access_new_bucket(
     struct s3_request *request,

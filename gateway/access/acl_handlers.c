@@ -203,6 +203,8 @@ static enum s3_error set_object_acl(struct s3_request *request,
     if (error == S3_OK && !key_is_folder(request->key)) {
         error = change_file_mode(request, object, old_mode);
     }
+    object_admit(request->arena, request->bucket, object->record,
+                 object->info.mode, object->info.uid);
     return error;
 }
 

@@ -2,6 +2,7 @@ gateway_sources += files(
   'access.c',
   'acl_handlers.c',
   'action.c',
+  'admission.c',
   'bucket_policy.c',
   'bucket_policy_parse.c',
   'cors.c',

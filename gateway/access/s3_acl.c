@@ -98,10 +98,13 @@ enum s3_error s3_acl_set(struct s3_request *request,
         }
     }
     error = set_grants(request, bucket, grants, owner, acl);
+    /* Where ACLs are disabled, the caller has a more precise error. */
     if (error == S3_OK && s3_acl_is_public(acl) &&
+        bucket->settings->ownership != OWNERSHIP_BUCKET_OWNER_ENFORCED &&
         (bucket->settings->public_access_block & BLOCK_PUBLIC_ACLS) != 0) {
-        return s3_fail(request, S3_ACCESS_DENIED,
-                       "The bucket blocks public ACLs.");
+        return s3_fail(
+            request, S3_ACCESS_DENIED,
+            "The bucket blocks public ACLs: see its public access block.");
     }
     return error;
 }

@@ -44,7 +44,7 @@ enum s3_error handle_create_bucket(struct s3_request *request)
 {
     const char *name = request->bucket_name;
     const char *defect = bucket_name_defect(name);
-    Gabion__S3__Bucket *settings = annotation_new_bucket(request->arena);
+    Gabion__S3__Bucket *settings = access_default_bucket(request->arena);
     struct fs_properties properties;
     enum s3_error error;
 

@@ -8,7 +8,7 @@
 
 static enum s3_error create(struct s3_request *request, const char *owner)
 {
-    Gabion__S3__Bucket *settings = annotation_new_bucket(request->arena);
+    Gabion__S3__Bucket *settings = access_default_bucket(request->arena);
     const char *name = request->bucket_name;
     struct fs_properties properties;
     enum s3_error error = bucket_load(request, name, &request->bucket);

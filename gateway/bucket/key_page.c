@@ -121,6 +121,27 @@ static int examine(struct reader *reader,
     return rc;
 }
 
+/* Drop an item below a barred directory, skip that, and make `*key` the key of
+ * the directory. Returns 1 if the item stays, 0 or a negative errno. */
+static int screen(struct reader *reader,
+                  struct key_item *item,
+                  const char **key)
+{
+    struct admission_view *view = reader->query->view;
+    int rc = item->is_common_prefix
+                 ? admission_find_bar(view, item->key)
+                 : admission_screen(view, item->key, &item->object);
+
+    if (rc <= 0) {
+        return rc == 0 ? 1 : rc;
+    }
+    *key = arena_copy(reader->arena, item->key, (size_t)rc);
+    *item = (struct key_item){ 0 };
+    skip_directory(reader, *key);
+    reader->cost += KEY_WALK_RPC_COST;
+    return 0;
+}
+
 /* Whether the page should end at an entry that is not listed. */
 static bool should_end_at(const struct reader *reader, const char *key)
 {
@@ -148,6 +169,9 @@ static int fill(struct reader *reader)
             return rc;
         }
         rc = examine(reader, entry, &page->items[page->n_items]);
+        if (rc == 1 && reader->query->view != NULL) {
+            rc = screen(reader, &page->items[page->n_items], &entry.key);
+        }
         if (rc < 0) {
             return rc;
         }

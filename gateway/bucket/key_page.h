@@ -11,6 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "gateway/access/admission.h"
 #include "gateway/bucket/page.h"
 #include "gateway/store/object.h"
 
@@ -28,6 +29,7 @@ struct key_page_query {
     /* The client continues from `last`, so the page must not end at an entry
      * that cannot serve as a marker. Otherwise it continues from `next`. */
     bool needs_marker;
+    struct admission_view *view; /* borrowed; NULL: nothing is concealed */
 };
 
 struct key_item {

@@ -10,12 +10,16 @@
 static enum s3_error parse_query(struct s3_request *request,
                                  struct key_page_query *ret_query)
 {
+    struct admission_view *view =
+        ARENA_NEW(request->arena, struct admission_view, 1);
     enum s3_error error;
 
+    *view = admission_view_of(request, request->bucket);
     *ret_query = (struct key_page_query){
         .client = request->store->client,
         .root = request->bucket->info.ino,
         .cost_max = KEY_PAGE_COST_MAX,
+        .view = view,
     };
     error = page_parse_query(request, "max-keys", &ret_query->page);
     if (error != S3_OK) {

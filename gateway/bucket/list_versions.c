@@ -20,6 +20,7 @@ struct version {
 struct merge {
     struct s3_request *request;
     struct page_query query;
+    struct admission_view view;
 
     /* The two sources. */
     struct key_page currents;
@@ -51,6 +52,7 @@ static int read_currents(struct merge *merge, const char *from)
         .from = from,
         .cost_max = KEY_PAGE_COST_MAX,
         .needs_marker = true,
+        .view = &merge->view,
         .place = object_place_in(merge->request->bucket),
     };
 
@@ -126,7 +128,15 @@ static int take_entry(struct merge *merge)
     struct arena *arena = merge->request->arena;
     size_t common_size = page_common_size(&merge->query, entry->key);
     bool is_first = strcmp(entry->key, merge->key) != 0;
+    struct object object = entry->object;
+    int rc = admission_screen(&merge->view, entry->key, &object);
 
+    if (rc < 0) {
+        return rc;
+    }
+    if (rc > 0) {
+        return skip_history(merge, arena_copy(arena, entry->key, (size_t)rc));
+    }
     if (!page_can_list(&merge->query, entry->key)) {
         history_seek(merge->history, page_after_key(arena, entry->key));
         return history_next(merge->history, &merge->entry);
@@ -145,7 +155,7 @@ static int take_entry(struct merge *merge)
     }
     if (!history_is_hidden(entry, merge->current)) {
         merge->versions[merge->n_versions++] = (struct version){
-            .item = { .key = merge->key, .object = entry->object },
+            .item = { .key = merge->key, .object = object },
             .is_latest = is_first && entry->object.is_delete_marker,
         };
     }
@@ -191,6 +201,7 @@ static int read_versions(struct merge *merge,
                          text_starts_with(key, query->prefix);
     int rc;
 
+    merge->view = admission_view_of(request, request->bucket);
     merge->versions =
         ARENA_NEW(request->arena, struct version, query->n_items_max + 1);
     merge->history = history_open(request->arena, request->store,

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "proto/wire.h"
 
+#include "gateway/access/admission.h"
 #include "gateway/bucket/key_walk.h"
 #include "gateway/http/text.h"
 #include "gateway/protocol/date.h"
@@ -55,6 +56,7 @@ int announce_object(struct delivery *delivery,
     struct object_event event = { .type = GABION__S3__EVENT_TYPE__PUT,
                                   .path = path };
     Gabion__S3__Annotation *annotation;
+    struct admission_view view;
     struct arena arena = { 0 };
     struct object object;
     int rc;
@@ -65,6 +67,11 @@ int announce_object(struct delivery *delivery,
         return 0;
     }
     object_identify(&object, subscribers_key(path), object_place_in(bucket));
+    view = admission_view_of_owner(delivery->courier->store->client, bucket);
+    rc = admission_screen(&view, subscribers_key(path), &object);
+    if (rc < 0) {
+        return rc;
+    }
     event.size = object.size;
     event.etag = object.etag;
     event.version_id = object.version != 0 ? object.version_id : NULL;

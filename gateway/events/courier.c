@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 
+#include "gateway/access/admission.h"
 #include "gateway/events/event_rules.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
@@ -25,6 +26,28 @@ void courier_report_gap(struct courier *courier, const char *cause)
     courier->metrics[COURIER_GAPS]++;
 }
 
+/* Conceal the MD5 of a moved file unless the bucket's uid may read it. */
+static int screen(const struct courier *courier,
+                  struct arena *arena,
+                  const struct message *message,
+                  struct object *object)
+{
+    struct http_request http = { .arena = arena };
+    struct s3_request request = { .http = &http,
+                                  .arena = arena,
+                                  .store = courier->store };
+    struct admission_view view;
+    struct bucket *bucket;
+    enum s3_error error = bucket_load(&request, message->bucket, &bucket);
+
+    if (error != S3_OK) {
+        object_conceal_digests(object);
+        return error == S3_SERVICE_UNAVAILABLE ? -EHOSTUNREACH : 0;
+    }
+    view = admission_view_of_owner(courier->store->client, bucket);
+    return admission_screen(&view, message->key, object);
+}
+
 /* Complete the event of a mount's file, unless that is gone. */
 static int describe_file(const struct courier *courier,
                          struct arena *arena,
@@ -40,13 +63,14 @@ static int describe_file(const struct courier *courier,
         object_identify(object, message->key,
                         event->is_versioned ? OBJECT_CURRENT
                                             : OBJECT_UNVERSIONED);
+        rc = object->has_md5 ? screen(courier, arena, message, object) : 0;
         event->size = object->size;
         event->etag = object->etag;
         event->version_id = object->version != 0 ? object->version_id : NULL;
         message->event = event;
     }
     fs_info_clear(&info);
-    return rc == -ENOENT ? 0 : rc;
+    return rc == -ENOENT || rc > 0 ? 0 : rc;
 }
 
 /* Errors: -ENODATA there is none; those of client/api/fs_whole.h */

@@ -57,6 +57,13 @@ static const struct s3_error_info errors[S3_ERROR_COUNT] = {
                                    "The access key does not exist." },
     [S3_INVALID_ARGUMENT] = { "InvalidArgument", 400,
                               "An argument is invalid." },
+    [S3_INVALID_BUCKET_ACL_WITH_BLOCK] = { "InvalidBucketAclWithBlockPublicAcce"
+                                           "ssError",
+                                           400,
+                                           "A new bucket blocks public access. "
+                                           "Create it, delete its public "
+                                           "access block, and then set the "
+                                           "ACL." },
     [S3_INVALID_BUCKET_ACL_WITH_OBJECT_OWNERSHIP] = { "InvalidBucketAclWithObje"
                                                       "ctOwnership",
                                                       400,

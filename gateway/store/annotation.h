@@ -2,6 +2,8 @@
  * defines. Everything that these functions return is in the arena. */
 #pragma once
 
+#include <sys/stat.h>
+
 #include "common/err.h"
 #include "common/memory/arena.h"
 #include "proto/annotation.pb-c.h"
@@ -21,6 +23,14 @@ Gabion__S3__Bucket *annotation_new_bucket(struct arena *arena);
 Gabion__S3__Pair *annotation_new_pair(struct arena *arena,
                                       const char *name,
                                       const char *value);
+
+/* The permissions for others, S_IROTH and S_IWOTH, that go with a grant. */
+static inline mode_t annotation_public_mode(const Gabion__S3__Grant *grant)
+{
+    return grant->group != 1 ? 0
+                             : ((grant->permission & 1) != 0 ? S_IROTH : 0) |
+                                   ((grant->permission & 2) != 0 ? S_IWOTH : 0);
+}
 
 /* Decode an annotation, which may be empty. Each Bucket in the result has an
  * `acl`, each Object has an `acl` and a `content`, and an Upload has an

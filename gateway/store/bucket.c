@@ -18,6 +18,18 @@ static enum s3_error fail(struct s3_request *request, int rc)
                                            : s3_fail_errno(request, rc);
 }
 
+static void drop_closed_grants(Gabion__S3__Acl *acl, mode_t mode)
+{
+    size_t n = acl->n_grant;
+
+    acl->n_grant = 0;
+    for (size_t i = 0; i < n; i++) {
+        if ((annotation_public_mode(acl->grant[i]) & ~mode) == 0) {
+            acl->grant[acl->n_grant++] = acl->grant[i];
+        }
+    }
+}
+
 /* Set the settings from `bucket->info`, which moves into the arena. */
 static int decode(struct arena *arena,
                   struct bucket *bucket,
@@ -38,6 +50,7 @@ static int decode(struct arena *arena,
         annotation->bucket = annotation_new_bucket(arena);
     }
     bucket->settings = annotation->bucket;
+    drop_closed_grants(bucket->settings->acl, bucket->info.mode);
     *ret_annotation = annotation;
     return 0;
 }
@@ -163,6 +176,11 @@ int64_t bucket_created_ns(const struct bucket *bucket)
         return bucket->settings->created_ns;
     }
     return info->mtime_ns < info->ctime_ns ? info->mtime_ns : info->ctime_ns;
+}
+
+int64_t bucket_identity(const struct bucket *bucket)
+{
+    return bucket->settings->acl->owner != 0 ? bucket->settings->created_ns : 0;
 }
 
 static size_t reserved_path(const char *name, char ret_path[RESERVED_PATH_SIZE])

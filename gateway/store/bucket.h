@@ -15,7 +15,8 @@ struct bucket {
     Gabion__S3__Bucket *settings; /* never NULL, nor is its `acl` */
 };
 
-/* Load a bucket, which normally costs no RPC. Errors: S3_NO_SUCH_BUCKET */
+/* Load a bucket, which normally costs no RPC. Its ACL lacks the public grants
+ * that chmod has ended. Errors: S3_NO_SUCH_BUCKET */
 MUST_CHECK enum s3_error bucket_load(struct s3_request *request,
                                      const char *name,
                                      struct bucket **ret_bucket);
@@ -54,6 +55,11 @@ MUST_CHECK int bucket_get_versioning(
 /* When the bucket was created. For a directory that a mount has created, this
  * is the earlier of its mtime and ctime. */
 int64_t bucket_created_ns(const struct bucket *bucket);
+
+/* What tells a bucket from all others, and survives renames, copies and
+ * backups: the time at which a gateway created it. 0 for the directory of a
+ * mount, whose times its owner can choose. */
+int64_t bucket_identity(const struct bucket *bucket);
 
 /* Find the directory .gabion-s3/`name` of the bucket whose directory is
  * `bucket_ino`. Errors: -ENOENT */

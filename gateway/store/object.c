@@ -113,6 +113,63 @@ static struct object_claim claim_of(const struct fs_info *info,
     };
 }
 
+static struct object_admission admission_of(const struct fs_info *info,
+                                            const Gabion__S3__Object *record)
+{
+    const Gabion__S3__Admission *stored = record->admission;
+    struct object_admission admission = {
+        .is_of_s3 = stored != NULL || record->n_headers > 0 ||
+                    record->acl->explicit_grants || S_ISDIR(info->mode),
+        .is_recorded = stored != NULL,
+        .mode = S_IRUSR,
+        .uid = info->uid,
+    };
+
+    /* Without a stored mode, only a public grant shows what it was. With an
+     * inherited POSIX ACL, the group class alone may have been able to read. */
+    for (size_t i = 0; i < record->acl->n_grant; i++) {
+        if (!info->has_xattrs || (info->mode & S_IRGRP) == 0) {
+            admission.mode |=
+                annotation_public_mode(record->acl->grant[i]) & S_IROTH;
+        }
+    }
+    if (stored != NULL) {
+        admission.bucket_created_ns = stored->bucket_created_ns;
+        admission.bucket_ino = stored->bucket_ino;
+        admission.mode = stored->mode;
+        admission.uid = stored->uid;
+    }
+    return admission;
+}
+
+void object_admit(struct arena *arena,
+                  const struct bucket *bucket,
+                  Gabion__S3__Object *record,
+                  mode_t mode,
+                  uid_t uid)
+{
+    Gabion__S3__Admission *admission =
+        ARENA_NEW(arena, Gabion__S3__Admission, 1);
+
+    gabion__s3__admission__init(admission);
+    admission->bucket_created_ns = bucket_identity(bucket);
+    admission->bucket_ino =
+        admission->bucket_created_ns == 0 ? bucket->info.ino : 0;
+    admission->mode = mode & ACCESSPERMS;
+    admission->uid = uid;
+    record->admission = admission;
+}
+
+void object_conceal_digests(struct object *object)
+{
+    const struct record_bytes file = { object->info.ino,
+                                       object->info.content_version };
+
+    format_etag(&no_content, file, object->etag);
+    object->has_md5 = false;
+    object->checksum = (struct s3_checksum){ 0 };
+}
+
 static uint64_t version_at(const struct object_claim *claim,
                            const char *key,
                            enum object_place place)
@@ -169,6 +226,8 @@ void object_describe_record(const struct fs_info *info,
                        ? record->original_ino
                        : info->ino,
         .claim = claim,
+        .admission = admission_of(info, record),
+        .has_md5 = content->md5.len > 0,
         .owner = record->acl->owner,
         .storage_class = record->storage_class,
         .checksum = content_checksum(content),
@@ -259,20 +318,27 @@ static void close_reader(void *reader)
     fs_reader_close(reader);
 }
 
-static int open_path(struct arena *arena,
-                     struct tree tree,
-                     const char *path,
-                     struct fs_span expected,
+/* Get the inode of a name, which is empty for the directory itself. Everything
+ * is in the request's arena. `*ret_reader` is set if one is wanted. */
+static int open_name(const struct lookup *lookup,
+                     struct fs_name name,
+                     struct fs_info *ret_info,
                      struct fs_reader **ret_reader)
 {
-    struct fs_name name;
-    int rc = tree_find_parent(tree, path, &name);
+    struct arena *arena = lookup->request->arena;
+    struct client *client = lookup->request->store->client;
+    int rc;
 
-    if (rc == 0) {
-        rc = fs_reader_open(tree.client, name, expected, ret_reader);
+    if (name.name[0] == '\0' || !lookup->wants_reader) {
+        rc = name.name[0] == '\0' ? fs_whole_stat(client, name.parent, ret_info)
+                                  : fs_whole_lookup(client, name, ret_info);
+        annotation_adopt(arena, ret_info);
+        return rc;
     }
+    rc = fs_reader_open(client, name, lookup->name.expected, ret_reader);
     if (rc == 0) {
         arena_defer(arena, close_reader, *ret_reader);
+        *ret_info = *fs_reader_info(*ret_reader);
     }
     return rc;
 }
@@ -286,16 +352,11 @@ static int load(struct lookup *lookup, uint64_t root, const char *path)
     struct object *object = lookup->object;
     struct fs_reader *reader = NULL;
     struct fs_info info = { 0 };
-    int rc;
+    struct fs_name name;
+    int rc = tree_find_parent(tree, path, &name);
 
-    if (lookup->wants_reader && kind == OBJECT_FILE) {
-        rc = open_path(arena, tree, path, lookup->name.expected, &reader);
-        if (rc == 0) {
-            info = *fs_reader_info(reader);
-        }
-    } else {
-        rc = tree_lookup(tree, path, &info);
-        annotation_adopt(arena, &info);
+    if (rc == 0) {
+        rc = open_name(lookup, name, &info, &reader);
     }
     if (rc == 0) {
         rc = annotation_decode(arena, info.annotation, &lookup->annotation);
@@ -318,6 +379,7 @@ static int load(struct lookup *lookup, uint64_t root, const char *path)
                     root == lookup->name.bucket->info.ino
                         ? object_place_in(lookup->name.bucket)
                         : OBJECT_IN_HISTORY);
+    object->directory = root == lookup->name.bucket->info.ino ? name.parent : 0;
     object->reader = reader;
     return 0;
 }

@@ -33,6 +33,19 @@ struct object_claim {
     bool is_old_entry; /* in the history, that release has given it `version` */
 };
 
+/* A value of Admission.bucket_created_ns that no bucket has. */
+#define OBJECT_NO_BUCKET INT64_C(-1)
+
+/* What a record says about access: see gateway/access/admission.h. */
+struct object_admission {
+    bool is_of_s3;    /* S3 has written the file, or has shared it */
+    bool is_recorded; /* the rest is from an Admission, and not presumed */
+    int64_t bucket_created_ns;
+    uint64_t bucket_ino;
+    mode_t mode;
+    uid_t uid;
+};
+
 /* One version of an object, or a delete marker. */
 struct object {
     uint64_t size;
@@ -42,6 +55,8 @@ struct object {
     char version_id[OBJECT_VERSION_ID_SIZE];
     uint64_t file_id; /* tells null versions apart: normally the inode */
     struct object_claim claim;
+    struct object_admission admission;
+    bool has_md5; /* the ETag is a digest of the bytes */
     bool is_delete_marker;
     uint32_t storage_class;      /* gateway/object/storage_class.h */
     uint64_t owner;              /* as in its Acl */
@@ -52,6 +67,7 @@ struct object {
     Gabion__S3__Object *record; /* has an `acl` and a `content` */
     /* `record->content` while that is valid; otherwise empty. */
     const Gabion__S3__Content *content;
+    uint64_t directory;       /* in which it was found; 0: the history */
     struct fs_reader *reader; /* set by object_open(), except for a folder */
 };
 
@@ -74,6 +90,17 @@ enum object_kind object_describe(const struct fs_info *info,
 void object_describe_record(const struct fs_info *info,
                             const Gabion__S3__Object *record,
                             struct object *ret_object);
+
+/* Give a described object the ETag of a file from a mount, and no checksum. */
+void object_conceal_digests(struct object *object);
+
+/* Record that the ACL of `record` is for a file in `bucket` with this mode and
+ * owner. The admission is in the arena. */
+void object_admit(struct arena *arena,
+                  const struct bucket *bucket,
+                  Gabion__S3__Object *record,
+                  mode_t mode,
+                  uid_t uid);
 
 /* Where a file was found. */
 enum object_place {

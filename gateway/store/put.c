@@ -253,6 +253,7 @@ static int publish(struct change *change,
     }
     put->record->key_hash = key_hash(put->key);
     put->record->cause = change->cause;
+    put->record->admission->mode = properties.mode & ACCESSPERMS;
     annotation->object = put->record;
     properties.annotation = annotation_encode(&change->arena, annotation);
     rc = fs_draft_publish(put->draft, name, condition, &properties, &info);
@@ -330,6 +331,8 @@ enum s3_error put_commit(struct s3_request *request,
     struct quota_charge *charge = NULL;
     enum s3_error error = key_check(request, put->key);
 
+    object_admit(request->arena, request->bucket, put->record, put->mode,
+                 put->uid);
     if (error == S3_OK) {
         error = retention_complete_put(request, put);
     }

@@ -116,6 +116,7 @@ class Carried(unittest.TestCase):
         A("volume", "create", ROOT)
         A.serve(self)
         A.ann.create_bucket(**DOCS, ObjectLockEnabledForBucket=True)
+        A.ann.delete_public_access_block(**DOCS)
         self.held = A.put("a/b/held", GrantRead="id=bob", **HOLD)
         self.strict = A.put("strict", **period("COMPLIANCE", 2))
         self.mild = A.put("mild", **period("GOVERNANCE", 3))

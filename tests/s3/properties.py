@@ -104,6 +104,7 @@ class Properties(webhooks.TestCase):
 
     def fill(self):
         groups = "uri=http://acs.amazonaws.com/groups/global/"
+        self.allow_public()
         self.s3.put_bucket_acl(Bucket=self.bucket, ACL="public-read")
         gabion("volume", "create", self.path("VOLUME"))
         for key in [f"{row}/key" for row in PREFIXES] + LOCKS:

@@ -223,6 +223,14 @@ class TestCase(unittest.TestCase):
         self.s3.create_bucket(Bucket=name, **arguments)
         return name
 
+    def allow_public(self):
+        """Lift the block with which a bucket begins."""
+        self.s3.delete_public_access_block(Bucket=self.bucket)
+
+    def open_to_all(self):
+        self.allow_public()
+        self.s3.put_bucket_acl(Bucket=self.bucket, ACL="public-read-write")
+
     def temporary_directory(self):
         return pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 

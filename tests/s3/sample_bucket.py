@@ -25,6 +25,7 @@ def has_trusted_xattrs():
 def fill(test):
     """Fill the bucket of a TestCase, with requests that release f6ad5198 supports."""
     s3, bucket = test.s3, {"Bucket": test.bucket}
+    test.allow_public()
     for key in "a/page", "null", "empty/":
         test.put(key, b"before versioning")
     test.enable_versioning()

@@ -1,6 +1,8 @@
 """Authorization: ACLs, policies, the public access block, ownership, and a user's limits."""
+import hashlib
 import json
 import os
+import unittest
 
 import s3test
 
@@ -28,6 +30,10 @@ class AccessTestCase(s3test.TestCase):
         cls.other_user = s3test.other_user()
         cls.other = s3test.client(cls.other_user, s3test.SECOND_ENDPOINT)
         cls.anonymous = s3test.client(None, s3test.SECOND_ENDPOINT)
+
+    def setUp(self):
+        super().setUp()
+        self.allow_public()
 
     def denied(self):
         return self.assertFails(403, "AccessDenied")
@@ -441,6 +447,159 @@ class Policies(AccessTestCase):
         self.assertEqual(statuses(), [200, 403])
         self.s3.delete_public_access_block(Bucket=self.bucket)
         self.assertEqual(statuses(), [200, 200])
+
+
+class Publishing(AccessTestCase):
+    def test_a_new_bucket_blocks_public_access(self):
+        self.bucket = self.new_bucket()
+        block = self.second.get_public_access_block(Bucket=self.bucket)
+        self.assertEqual(list(block["PublicAccessBlockConfiguration"].values()), [True] * 4)
+        with self.denied():
+            self.put("a", ACL="public-read")
+        with self.denied():
+            self.s3.put_bucket_acl(Bucket=self.bucket, ACL="authenticated-read")
+        with self.denied():
+            self.set_policy(self.statement("Allow", "s3:GetObject"))
+        with self.assertFails(400, "InvalidBucketAclWithBlockPublicAccessError"):
+            self.new_bucket(ACL="public-read")
+
+    def test_sharing_an_upload_needs_the_right_to_set_acls(self):
+        name, stranger = dict(Bucket=self.bucket, Key="a"), s3test.new_user()
+        calls = [self.other.put_object, self.other.create_multipart_upload,
+                 lambda **more: self.other.copy_object(CopySource=f"{self.bucket}/b", **more),
+                 self.other.put_object_acl]
+        acls = [{"ACL": "public-read"}, {"ACL": "authenticated-read"},
+                {"GrantRead": f"id={stranger.name}"}]
+        self.set_policy(self.statement("Allow", "s3:PutObject", principal=self.other_user.name))
+        for key in "ab":
+            self.write(self.other, key, ACL="bucket-owner-full-control")
+        for call in calls:
+            for acl in acls:
+                with self.subTest(call=call, acl=acl), self.denied():
+                    call(**name, **acl)
+        self.other.put_object_acl(**name, ACL="private")
+        self.set_policy(self.statement("Allow", ["s3:PutObject", "s3:PutObjectAcl"],
+                                       principal=self.other_user.name))
+        for call in calls:
+            call(**name, ACL="public-read")
+        self.assertEqual(self.read(self.anonymous, "a"), b"new")
+
+
+@unittest.skipUnless(os.getuid() == 0, "needs root")
+class Mounts(AccessTestCase):
+    """The other user, whose uid is 4242, owns the bucket. Root stands for any user of a mount."""
+
+    def setUp(self):
+        super().setUp()
+        self.source = self.bucket, self.directory
+        self.bucket = s3test.unique("test")
+        self.directory = s3test.MOUNTED_BUCKETS / self.bucket
+        self.other.create_bucket(Bucket=self.bucket)
+        self.other.delete_public_access_block(Bucket=self.bucket)
+
+    def statuses(self, *keys, user=None):
+        return [s3test.request("GET", f"/{self.bucket}/{key}", user=user).status for key in keys]
+
+    def publish_all(self):
+        self.other.put_bucket_policy(Bucket=self.bucket, Policy=json.dumps(
+            {"Statement": [self.statement("Allow", "s3:GetObject")]}))
+
+    def test_no_request_reveals_a_private_file_that_was_moved_in(self):
+        secret, md5 = b"secret", hashlib.md5(b"secret").hexdigest().encode()
+        self.other.put_bucket_versioning(Bucket=self.bucket,
+                                         VersioningConfiguration={"Status": "Enabled"})
+        self.s3.put_object(Bucket=self.source[0], Key="upload", Body=secret, Tagging="a=b")
+        (self.source[1] / "file").write_bytes(secret)
+        (self.source[1] / "file").chmod(0o600)
+        upload = self.other.create_multipart_upload(Bucket=self.bucket, Key="copy")["UploadId"]
+        part = f"copy?partNumber=1&uploadId={upload}"
+
+        def send(method, target, headers=None, body=b""):
+            return s3test.request(method, f"/{self.bucket}/{target}", headers, body,
+                                  self.other_user)
+
+        for key in "upload", "file":
+            (self.source[1] / key).rename(self.directory / key)
+            copy = {"x-amz-copy-source": f"{self.bucket}/{key}"}
+            requests = [("GET", key), ("HEAD", key), ("GET", f"{key}?tagging"),
+                        ("GET", f"{key}?attributes", {"x-amz-object-attributes": "ETag"}),
+                        ("GET", f"{key}?acl"), ("PUT", "copy", copy), ("PUT", part, copy),
+                        ("PUT", f"{key}?tagging", {}, b"<Tagging><TagSet/></Tagging>"),
+                        ("PUT", f"{key}?acl", {"x-amz-acl": "public-read"})]
+            self.assertEqual([send(*request).status for request in requests], [403] * 9, key)
+            self.assertNotIn(md5, send("GET", "").body)
+            self.write(self.other, key)
+            self.assertNotIn(md5, send("GET", "?versions").body)
+            old = self.other.list_object_versions(Bucket=self.bucket, Prefix=key)["Versions"][1]
+            self.assertEqual(send("GET", f"{key}?versionId={old['VersionId']}").status, 403)
+
+    def test_a_file_of_a_mount_needs_the_users_permission_there(self):
+        self.publish_all()
+        for name, uid, gid, mode, acl, statuses in [
+                ("public", 7, 7, 0o644, None, [200, 200]),
+                ("own", 4242, 7, 0o600, None, [200, 403]),
+                ("group", 7, 4243, 0o640, None, [200, 403]), ("no", 7, 7, 0o640, None, [403, 403]),
+                ("named", 7, 7, 0o600, "u:4242:r", [200, 403]),
+                ("excluded", 7, 7, 0o644, "u:4242:-", [403, 200])]:
+            path = self.directory / name
+            path.write_bytes(b"1")
+            os.chown(path, uid, gid)
+            path.chmod(mode)
+            if acl:
+                s3test.run("setfacl", "-m", acl, path)
+            self.assertEqual(self.statuses(name, user=self.other_user) + self.statuses(name),
+                             statuses, name)
+
+    def test_a_private_directory_of_another_user_stays_closed(self):
+        (self.directory / "a/private/sub").mkdir(parents=True)
+        keys = ["a/private/k", "a/private/sub/k", "a/z"]
+        for key in keys:
+            (self.directory / key).write_bytes(b"1")
+        self.assertEqual(self.statuses(*keys, user=self.other_user), [200] * 3)
+        (self.directory / "a/private").chmod(0o700)
+        self.assertEqual(self.statuses(*keys, user=self.other_user), [403, 403, 200])
+        for query in "max-keys=1", "list-type=2", "versions", "delimiter=%2F&prefix=a%2Fprivate%2F":
+            body = s3test.request("GET", f"/{self.bucket}?{query}", user=self.other_user).body
+            self.assertNotRegex(body, b"private/(k|sub)")
+            self.assertEqual(b"<Key>a/z<" in body, "prefix" not in query, query)
+        self.assertAllDenied(self.other_user, [("PUT", "/a/private/k"), ("DELETE", "/a/private/k")])
+        result = self.other.delete_objects(Bucket=self.bucket,
+                                           Delete={"Objects": [{"Key": keys[0]}]})
+        self.assertEqual(result["Errors"][0]["Code"], "AccessDenied")
+
+    def test_a_grant_stays_within_its_bucket(self):
+        stranger = s3test.new_user()
+        self.write(self.other, "a/public", ACL="public-read")
+        self.write(self.other, "a/named", GrantRead=f"id={stranger.name}")
+        (self.directory / "a").rename(self.directory / "b")
+        self.assertEqual(self.statuses("b/public", "b/named", user=stranger), [200, 200])
+        (self.directory / "b").rename(self.source[1] / "b")
+        self.bucket = self.source[0]
+        self.assertEqual(self.statuses("b/public", "b/named", user=stranger), [403, 403])
+        acl = self.s3.get_object_acl(Bucket=self.bucket, Key="b/public")
+        self.assertNotIn(ALL_USERS, str(acl))
+        self.s3.put_object_acl(Bucket=self.bucket, Key="b/public", ACL="public-read")
+        self.assertEqual(self.statuses("b/public"), [200])
+
+    def test_chmod_and_chown_end_grants(self):
+        self.write(self.other, "a", ACL="public-read")
+        (self.directory / "a").chmod(0o600)
+        self.assertEqual(self.statuses("a") + self.statuses("a", user=self.other_user), [403, 200])
+        self.other.put_object_acl(Bucket=self.bucket, Key="a", ACL="public-read")
+        self.assertEqual(self.statuses("a"), [200])
+
+        self.other.put_bucket_acl(Bucket=self.bucket, ACL="public-read")
+        self.assertEqual(self.statuses(""), [200])
+        self.directory.chmod(0o700)
+        self.assertEqual(self.statuses(""), [403])
+
+        self.publish_all()
+        for key in "kept", "closed", "given":
+            self.write(self.other, key)
+        (self.directory / "closed").chmod(0)
+        os.chown(self.directory / "given", 7, 7)
+        for user in None, self.other_user:
+            self.assertEqual(self.statuses("kept", "closed", "given", user=user), [200, 403, 403])
 
 
 class Limits(AccessTestCase):

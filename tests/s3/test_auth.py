@@ -113,7 +113,7 @@ class Payloads(s3test.TestCase):
     def test_chunks_with_a_trailer(self):
         content = bytes(range(256)) * 5000
         crc = encode(zlib.crc32(content).to_bytes(4, "big"))
-        self.s3.put_bucket_acl(Bucket=self.bucket, ACL="public-read-write")
+        self.open_to_all()
         headers = {"x-amz-content-sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER",
                    "Content-Encoding": "aws-chunked",
                    "x-amz-trailer": "x-amz-checksum-crc32", "x-amz-acl": "public-read",

@@ -36,7 +36,7 @@ class Creation(s3test.TestCase):
         with self.assertFails(409, "BucketAlreadyExists"):
             self.other.create_bucket(Bucket=self.bucket)
         with self.assertFails(409):
-            self.s3.create_bucket(Bucket=self.bucket, ACL="public-read")
+            self.s3.create_bucket(Bucket=self.bucket, GrantRead=f"id={s3test.other_user().name}")
         self.assertEqual(self.keys(), ["key"])
 
     def test_the_location_is_kept(self):

@@ -68,6 +68,7 @@ class Headers(s3test.TestCase):
         self.assertEqual(self.s3.head_object(**name)["Metadata"], {"owner": "ann"})
 
     def test_all_lines_of_a_condition_count_and_a_304_has_the_objects_length(self):
+        self.allow_public()
         etag = self.put("key", b"abc", ACL="public-read")["ETag"]
         connection = http.client.HTTPConnection(urllib.parse.urlsplit(s3test.ENDPOINT).netloc,
                                                 timeout=s3test.TIMEOUT)

@@ -8,6 +8,7 @@ import signal
 import ssl
 import struct
 import subprocess
+import unittest
 
 import s3test
 import webhooks
@@ -101,6 +102,19 @@ class Events(webhooks.TestCase):
                               "ownerIdentity": {"principalId": self.user.name}},
                    "object": deleted["s3"]["object"] | {"size": 5, "eTag": reply["ETag"][1:-1]}}})
 
+    @unittest.skipUnless(os.getuid() == 0, "needs root")
+    def test_a_record_has_no_digest_of_a_file_that_the_owner_cannot_read(self):
+        os.chown(self.directory, 7, 7)
+        source = self.new_bucket()
+        etags = {}
+        for key, mode in ("private", 0o600), ("public", 0o644):
+            etags[key] = self.s3.put_object(Bucket=source, Key=key, Body=b"1")["ETag"][1:-1]
+            (s3test.MOUNTED_BUCKETS / source / key).chmod(mode)
+            (s3test.MOUNTED_BUCKETS / source / key).rename(self.directory / key)
+        objects = [record["s3"]["object"] for record in self.expect("Put private", "Put public")]
+        self.assertEqual([entry["key"] for entry in objects
+                          if entry["eTag"] == etags.get(entry["key"])], ["public"])
+
     def test_each_operation_has_its_event(self):
         self.put("large", bytes(2 * s3test.MIB), Metadata={"long": "x" * 1500})
         self.put_parts("parts", [b"1"])
@@ -111,6 +125,7 @@ class Events(webhooks.TestCase):
         self.put("folder/")
         self.expect("Put large", "CompleteMultipartUpload parts", "Copy copy", "Post form",
                     "Put folder/")
+        self.allow_public()
         self.s3.put_object_acl(Bucket=self.bucket, Key="large", ACL="public-read")
         with self.assertFails(400):
             self.put("damaged", b"1", ContentMD5="A" * 22 + "==")

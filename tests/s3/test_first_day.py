@@ -21,6 +21,10 @@ class FirstDay(s3test.TestCase):
                            "--access-log", "-", "--default-origins", "https://*.example.com",
                            "--trusted-proxies", "127.0.0.1,192.168.0.0/16"))
 
+    def setUp(self):
+        super().setUp()
+        self.allow_public()
+
     def set_policy(self, *statements):
         arn = f"arn:aws:s3:::{self.bucket}"
         common = {

@@ -205,6 +205,7 @@ class Metadata(ObjectTest):
         self.assertNotIn(name, self.send("GET", "k", mode).headers)
 
     def test_overrides_need_a_user_and_cannot_add_headers(self):
+        self.allow_public()
         self.put("k", ACL="public-read")
         query = "?response-content-type=a%0D%0AInjected%3A%201"
         headers = self.send("GET", "k", query=query).headers

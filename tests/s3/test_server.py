@@ -87,7 +87,8 @@ class Protocol(ServerTestCase):
         self.assertEqual(self.get("key"), b"old")
 
     def test_a_form_cannot_request_encryption_in_a_header(self):
-        bucket = self.new_bucket(ACL="public-read-write")
+        self.open_to_all()
+        bucket = self.bucket
         part = b'--B\r\nContent-Disposition: form-data; name="%s"\r\n\r\nvalue\r\n'
         headers = {"Content-Type": "multipart/form-data; boundary=B",
                    "x-amz-server-side-encryption": "AES256"}
@@ -95,14 +96,16 @@ class Protocol(ServerTestCase):
         self.assertError(response, 501, "NotImplemented")
 
     def test_a_raw_nul_does_not_shorten_the_key(self):
-        bucket = self.new_bucket(ACL="public-read-write")
+        self.open_to_all()
+        bucket = self.bucket
         connection = self.send_head(f"{s3test.ENDPOINT}/{bucket}/a\0b", {"Content-Length": "0"})
         if connection.recv(1, socket.MSG_PEEK):  # libmicrohttpd 1.0 closes the connection instead
             self.assertError(read_response(connection), 400, "InvalidURI")
         self.assertEqual(self.s3.list_objects_v2(Bucket=bucket)["KeyCount"], 0)
 
     def test_an_empty_upload_that_expects_continue_ends_its_connection(self):
-        bucket = self.new_bucket(ACL="public-read-write")
+        self.open_to_all()
+        bucket = self.bucket
         response = read_response(self.send_head(f"{s3test.ENDPOINT}/{bucket}/empty",
                                                 {"Content-Length": "0", "Expect": "100-continue"}))
         self.assertEqual((response.status, response.headers["Connection"]), (200, "close"))
@@ -148,6 +151,7 @@ class Options(ServerTestCase):
                 s3.put_object(Bucket=self.bucket, Key="key", Body=body, ChecksumAlgorithm="CRC32")
                 self.assertTrue(s3.get_object(Bucket=self.bucket, Key="key")["Body"].read() == body)
 
+            self.allow_public()
             self.s3.put_bucket_policy(Bucket=self.bucket, Policy=json.dumps({"Statement": {
                 "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "*",
                 "Condition": {"NumericGreaterThan": {"s3:TlsVersion": 1.2}}}}))
@@ -223,7 +227,8 @@ class StalledClients(ServerTestCase):
     """No timeout ends the stalled requests: the gateway must cut them to make room."""
 
     def setUp(self):
-        self.bucket = self.new_bucket(ACL="public-read-write")
+        super().setUp()
+        self.open_to_all()
         self.endpoint = self.enterContext(s3test.Gateway(
             "--max-connections", "8", "--idle-timeout", "1h")).endpoint
 

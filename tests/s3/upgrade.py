@@ -8,6 +8,7 @@ import s3test
 import sample_bucket
 
 STATE = pathlib.Path(os.environ["GABION_S3_STATE"])
+OLD_PUBLIC = ["kept", "restored", "closed", "moved", "folder/k"]
 
 
 class Phase(s3test.TestCase):
@@ -40,6 +41,8 @@ class Before(Phase):
         (self.directory / "mount").write_bytes(b"again")
         for key in "mount", "private/k", "ordinary/k":
             self.put(key)
+        for key in OLD_PUBLIC:
+            self.put(key, ACL="public-read")
         (self.directory / "private").chmod(0o700)
         STATE.write_text(json.dumps([s3test.main_user(), sample_bucket.describe(self)]))
         (self.directory / "linked").write_bytes(b"mount")
@@ -87,6 +90,19 @@ class After(Phase):
             shutil.rmtree(self.directory)
             s3test.run("cp", "-a", saved, self.directory)
             self.assertEqual(sample_bucket.describe(self), before)
+
+    def test_the_old_grants_last_until_a_mount_moves_or_closes_their_files(self):
+        self.delete("restored", VersionId=self.put("restored")["VersionId"])
+        (self.directory / "closed").chmod(0o600)
+        for name in "moved", "folder":
+            (self.directory / name).rename(self.directory / f"new-{name}")
+        folder = self.versions("new-folder/k")[0]
+        self.put("new-folder/k")
+        (self.directory / "new-folder").rename(self.directory / "gone")
+        self.assertEqual([s3test.request("GET", f"{self.endpoint}/{self.bucket}/{key}").status
+                          for key in ("kept", "restored", "closed", "new-moved",
+                                      f"new-folder/k?versionId={folder}")],
+                         [200, 200, 403, 403, 403])
 
     def test_encryption_without_keys_is_refused_with_the_remedy(self):
         with self.assertFails(400, "InvalidRequest") as caught:

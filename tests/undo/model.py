@@ -45,7 +45,9 @@ class Model:
         initial = protections.initial()
         self.protect(*initial[:3])
         self.active.start_gateway()
-        self.active.s3.create_bucket(**BUCKET, ACL="public-read")
+        self.active.s3.create_bucket(**BUCKET)
+        self.active.s3.delete_public_access_block(**BUCKET)
+        self.active.s3.put_bucket_acl(**BUCKET, ACL="public-read")
         self.protect(*initial[3:])
         for home in HOMES:
             homes.create(self.active.mount / "data" / home)

@@ -297,6 +297,9 @@ static Gabion__S3__Object *merge_object(struct protections *merge,
         drop_revoked(present->acl, old->acl)) {
         merge->is_kept[PROPERTY_OBJECT_ACL] = true;
         wanted->mode &= live->mode | ~(uint32_t)S_IRWXO;
+        if (old->admission != NULL) {
+            old->admission->mode &= live->mode | ~(uint32_t)S_IRWXO;
+        }
     }
     if (!merge->is_in_place || !live->is_retained || !S_ISREG(live->mode)) {
         return old;
@@ -305,6 +308,7 @@ static Gabion__S3__Object *merge_object(struct protections *merge,
                               live->ino, merge->present->content_version });
     present->content_version = STREAM_CONTENT_VERSION;
     present->acl = old != NULL ? old->acl : NULL;
+    present->admission = old != NULL ? old->admission : NULL;
     present->tags = old != NULL ? old->tags : NULL;
     present->n_tags = old != NULL ? old->n_tags : 0;
     return present;

@@ -198,6 +198,9 @@ static enum s3_error authorize(struct question *question)
                                           .key = request->key };
 
         error = object_stat(request, name, &object);
+        if (error == S3_OK) {
+            error = access_check_file(request, name, &object);
+        }
     }
     if (error == S3_NO_SUCH_KEY) {
         question->note = "the object does not exist; this applies to a private "

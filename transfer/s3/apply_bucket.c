@@ -8,6 +8,8 @@
 #include "ctl/server/server_tasks.h"
 
 #include "gateway/access/access.h"
+#include "gateway/access/decision.h"
+#include "gateway/access/s3_acl.h"
 #include "gateway/auth/users.h"
 #include "gateway/store/protection.h"
 #include "transfer/s3/apply.h"
@@ -38,6 +40,20 @@ static void set_owner(const struct bucket_edit *edit, Gabion__S3__Acl *acl)
     }
 }
 
+/* Block what CreateBucket blocks, except the public policy that the section
+ * asks for. */
+static void block_by_default(struct s3_request *request, struct bucket *bucket)
+{
+    const struct bucket_policy *policy = decision_policy(request, bucket);
+    uint32_t bits = access_default_bucket(request->arena)->public_access_block;
+
+    if (policy != NULL && bucket_policy_is_public(policy)) {
+        bits &= ~(uint32_t)(BLOCK_PUBLIC_POLICY | RESTRICT_PUBLIC_BUCKETS);
+    }
+    bucket->settings->has_public_access_block = true;
+    bucket->settings->public_access_block = bits;
+}
+
 /* A bucket_edit_cb, which lists the changes afresh on each attempt. */
 static enum s3_error edit_bucket(struct s3_request *request,
                                  struct bucket *bucket,
@@ -60,6 +76,10 @@ static enum s3_error edit_bucket(struct s3_request *request,
                                     edit->changes);
     if (edit->rc != 0) {
         return S3_INVALID_ARGUMENT;
+    }
+    if (edit->is_new &&
+        s3_file_get(edit->section, "public_access_block") == NULL) {
+        block_by_default(request, bucket);
     }
     if (settings->object_lock != NULL &&
         edit->apply->call.map->feature_level < FEATURE_LEVEL_RETENTION) {

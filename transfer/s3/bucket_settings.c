@@ -207,7 +207,8 @@ static int set_policy(const struct edit *edit)
     }
     if (bucket_policy_is_public(policy) &&
         (edit->settings->public_access_block & BLOCK_PUBLIC_POLICY) != 0) {
-        return refuse(edit, "the bucket blocks public policies");
+        return refuse(edit, "the bucket blocks public policies: add "
+                            "'public_access_block = none' to publish it");
     }
     edit->settings->policy = text;
     return 0;

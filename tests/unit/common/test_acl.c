@@ -1,6 +1,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <check.h>
 
@@ -261,9 +262,9 @@ START_TEST(the_first_matching_class_decides_on_a_search)
             cases[i].uid, is_in_set, &cases[i].groups, 10, 1, cases[i].mode
         };
 
-        ck_assert(acl_allows_search(value, size, &request) ==
+        ck_assert(acl_allows(value, size, &request, S_IXOTH) ==
                   cases[i].with_acl);
-        ck_assert(acl_allows_search(NULL, 0, &request) == cases[i].without);
+        ck_assert(acl_allows(NULL, 0, &request, S_IXOTH) == cases[i].without);
     }
 }
 END_TEST

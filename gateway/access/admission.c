@@ -1,0 +1,327 @@
+#include "gateway/access/admission.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/acl.h"
+
+#include "gateway/access/owner.h"
+#include "gateway/auth/users.h"
+
+#define NO_ID    UINT32_MAX /* which no file or ACL has */
+#define READ_ALL (S_IRUSR | S_IRGRP | S_IROTH)
+
+struct admission_view admission_view_of(const struct s3_request *request,
+                                        const struct bucket *bucket)
+{
+    const struct user *user = request->user;
+
+    return (struct admission_view){
+        .client = request->store->client,
+        .bucket = bucket,
+        .uid = user != NULL ? user->uid : NO_ID,
+        .gid = user != NULL ? user->gid : NO_ID,
+        .is_bucket_uid = user != NULL && request->admin != NULL &&
+                         strcmp(user->name, request->admin) == 0,
+    };
+}
+
+struct admission_view admission_view_of_owner(struct client *client,
+                                              const struct bucket *bucket)
+{
+    return (struct admission_view){ .client = client,
+                                    .bucket = bucket,
+                                    .uid = bucket->info.uid,
+                                    .gid = bucket->info.gid };
+}
+
+/* ------------------------------------------------------------- permissions */
+
+static bool has_uid(const struct admission_view *view, uid_t uid)
+{
+    return view->uid == uid ||
+           (view->is_bucket_uid && view->bucket->info.uid == uid);
+}
+
+static bool is_gid(const void *own, uint32_t gid)
+{
+    return *(const gid_t *)own == gid;
+}
+
+static bool allows(const struct fs_info *info,
+                   struct fs_acl acl,
+                   uid_t uid,
+                   gid_t gid,
+                   mode_t wanted)
+{
+    const struct acl_request request = { uid,       is_gid,    &gid,
+                                         info->uid, info->gid, info->mode };
+
+    return uid == 0 || acl_allows(acl.data, acl.size, &request, wanted);
+}
+
+/* Get the user's permissions to read and to search an inode, as S_IROTH and
+ * S_IXOTH. Errors: -ENOENT */
+static int get_rights(const struct admission_view *view,
+                      const struct fs_info *info,
+                      mode_t *ret_rights)
+{
+    static const mode_t rights[] = { S_IROTH, S_IXOTH };
+    const struct fs_info *bucket = &view->bucket->info;
+    struct fs_acl acl = { 0 };
+    int rc = view->uid == 0 || view->uid == info->uid
+                 ? 0
+                 : fs_whole_get_acl(view->client, info, FS_ACL_ACCESS, &acl);
+
+    *ret_rights = 0;
+    for (size_t i = 0; rc == 0 && i < sizeof rights / sizeof *rights; i++) {
+        if (allows(info, acl, view->uid, view->gid, rights[i]) ||
+            (view->is_bucket_uid &&
+             allows(info, acl, bucket->uid, bucket->gid, rights[i]))) {
+            *ret_rights |= rights[i];
+        }
+    }
+    free(acl.data);
+    return rc;
+}
+
+/* ------------------------------------------------------------- directories */
+
+static bool can_be_barred(const struct admission_view *view,
+                          const struct fs_info *directory)
+{
+    struct object unused;
+    enum object_kind kind = object_describe(directory, &unused);
+
+    return directory->uid != view->bucket->info.uid &&
+           kind != OBJECT_IMPLICIT_DIRECTORY;
+}
+
+/* Add `path->directory`, whose key has `size` bytes, to what `path` says. */
+static int add_directory(const struct admission_view *view,
+                         size_t size,
+                         bool finds_bar_only,
+                         struct admission_path *path)
+{
+    mode_t rights = S_IROTH | S_IXOTH;
+    struct fs_info info;
+    int rc = fs_whole_stat(view->client, path->directory, &info);
+    bool is_candidate =
+        rc == 0 && path->bar_size == 0 && can_be_barred(view, &info);
+
+    if (rc == 0 && (is_candidate || !finds_bar_only)) {
+        rc = get_rights(view, &info, &rights);
+    }
+    path->has_moved |= info.arrived_ns != 0;
+    path->is_closed |= (rights & S_IXOTH) == 0;
+    if (rc == 0 && is_candidate && rights != (S_IROTH | S_IXOTH)) {
+        path->bar_size = size;
+    }
+    fs_info_clear(&info);
+    return rc;
+}
+
+/* Examine the directories in the first `size` bytes of a key, which may be
+ * invalid. An ACL costs an RPC, so a change reads only those that can bar it.
+ */
+static int survey(const struct admission_view *view,
+                  const char *key,
+                  size_t size,
+                  bool finds_bar_only,
+                  struct admission_path *ret_path)
+{
+    int rc = 0;
+
+    *ret_path = (struct admission_path){ .directory = view->bucket->info.ino };
+    for (size_t done = 0; rc == 0 && done < size;) {
+        size_t length = strcspn(key + done, "/");
+
+        rc = fs_whole_walk(view->client, ret_path->directory, key + done,
+                           length, &ret_path->directory);
+        done += length + 1;
+        if (rc == 0) {
+            rc = add_directory(view, done, finds_bar_only, ret_path);
+        }
+    }
+    if (rc == -ENOENT || rc == -ENOTDIR || rc == -EINVAL ||
+        rc == -ENAMETOOLONG) {
+        ret_path->directory = 0;
+        return 0;
+    }
+    return rc;
+}
+
+/* The size of the start of `key` up to and with its last slash among the first
+ * `size` bytes. */
+static size_t prefix_size(const char *key, size_t size)
+{
+    const char *slash = memrchr(key, '/', size);
+
+    return slash != NULL ? (size_t)(slash - key) + 1 : 0;
+}
+
+/* Make `view->path` describe the directories of a valid key, including the one
+ * that a folder is. */
+static int visit(struct admission_view *view, const char *key)
+{
+    size_t size = prefix_size(key, strlen(key));
+    int rc;
+
+    if (view->path.directory != 0 && strlen(view->prefix) == size &&
+        memcmp(view->prefix, key, size) == 0) {
+        return 0;
+    }
+    (void)snprintf(view->prefix, sizeof view->prefix, "%.*s", (int)size, key);
+    rc = survey(view, key, size, false, &view->path);
+    if (rc != 0) {
+        view->path.directory = 0;
+    }
+    return rc;
+}
+
+int admission_find_bar(struct admission_view *view, const char *key)
+{
+    size_t size = *key != '\0' ? prefix_size(key, strlen(key) - 1) : 0;
+    struct admission_path path = { 0 };
+    int rc = has_uid(view, 0) ? 0 : survey(view, key, size, true, &path);
+
+    return rc != 0 ? rc : (int)path.bar_size;
+}
+
+/* ------------------------------------------------------------------- files */
+
+/* Whether chmod or chown has closed a file since its admission. */
+static bool is_closed(const struct admission_view *view,
+                      const struct object *object)
+{
+    const struct object_admission *admission = &object->admission;
+    const struct fs_info *info = &object->info;
+
+    if (S_ISDIR(info->mode)) {
+        return false; /* its mode governs the keys below it */
+    }
+    return (admission->mode & ~info->mode & READ_ALL) != 0 ||
+           (info->uid != admission->uid && info->uid != view->bucket->info.uid);
+}
+
+/* Visit the directories of an object. Errors: -ESTALE they are other ones than
+ * its lookup has passed */
+static int visit_object(struct admission_view *view,
+                        const char *key,
+                        const struct object *object)
+{
+    int rc = visit(view, key);
+
+    return rc == 0 && object->directory != 0 &&
+                   object->directory != view->path.directory
+               ? -ESTALE
+               : rc;
+}
+
+/* Find out whether S3 has admitted the file in this bucket. */
+static int check_home(struct admission_view *view,
+                      const char *key,
+                      const struct object *object,
+                      bool *ret_is_home)
+{
+    const struct object_admission *admission = &object->admission;
+    int rc;
+
+    if (admission->bucket_created_ns != 0) {
+        *ret_is_home =
+            admission->bucket_created_ns == bucket_identity(view->bucket);
+        return 0;
+    }
+    *ret_is_home = admission->bucket_ino == view->bucket->info.ino;
+    if (*ret_is_home || !admission->is_of_s3 || object->info.arrived_ns != 0) {
+        return 0;
+    }
+    rc = visit_object(view, key, object);
+    *ret_is_home = rc == 0 && !view->path.has_moved;
+    return rc;
+}
+
+/* An upload of release 0.6.0 or older may have been moved within its bucket. It
+ * stays readable there if it has the bucket's uid. */
+static bool is_old_upload_of_owner(const struct admission_view *view,
+                                   const struct object *object)
+{
+    return object->admission.is_of_s3 && !object->admission.is_recorded &&
+           object->info.uid == view->bucket->info.uid &&
+           !is_closed(view, object);
+}
+
+/* A2. Errors: ADMISSION_REFUSED, -ESTALE */
+static int check_readable(struct admission_view *view,
+                          const char *key,
+                          const struct object *object)
+{
+    mode_t rights;
+    int rc;
+
+    if (has_uid(view, 0)) {
+        return 0;
+    }
+    rc = visit_object(view, key, object);
+    if (rc == 0) {
+        rc = get_rights(view, &object->info, &rights);
+    }
+    if (rc != 0) {
+        return rc == -ENOENT ? -ESTALE : rc;
+    }
+    return view->path.is_closed || (rights & S_IROTH) == 0 ? ADMISSION_REFUSED
+                                                           : 0;
+}
+
+int admission_apply(struct admission_view *view,
+                    const char *key,
+                    struct object *object)
+{
+    Gabion__S3__Acl *acl = object->record->acl;
+    bool is_home;
+    int rc;
+
+    if (acl->owner == OWNER_OF_BUCKET && !acl->explicit_grants &&
+        is_old_upload_of_owner(view, object)) {
+        return 0; /* it has nothing to lose, wherever it has been */
+    }
+    rc = check_home(view, key, object, &is_home);
+    if (rc != 0 || (is_home && !is_closed(view, object))) {
+        return rc; /* A1 */
+    }
+    acl->n_grant = 0;
+    acl->explicit_grants = false;
+    if (!is_home) {
+        object->owner = acl->owner = OWNER_OF_BUCKET;
+    }
+    return is_old_upload_of_owner(view, object)
+               ? 0
+               : check_readable(view, key, object);
+}
+
+int admission_screen(struct admission_view *view,
+                     const char *key,
+                     struct object *object)
+{
+    bool is_home;
+    int rc;
+
+    assert(object->directory == 0);
+    if (has_uid(view, 0) || has_uid(view, object->info.uid) ||
+        object->is_delete_marker || is_old_upload_of_owner(view, object)) {
+        return 0;
+    }
+    rc = check_home(view, key, object, &is_home);
+    if (rc != 0 || (is_home && !is_closed(view, object))) {
+        return rc; /* A1 */
+    }
+    rc = object->has_md5 ? check_readable(view, key, object) : visit(view, key);
+    if (rc == ADMISSION_REFUSED || rc == -ESTALE) {
+        object_conceal_digests(object);
+        rc = 0;
+    }
+    return rc != 0 ? rc : (int)view->path.bar_size;
+}

@@ -1,0 +1,74 @@
+/* When the permissions of a mount apply to an S3 request, besides decision.h.
+ *
+ * Renaming a file needs no right to read it, so its presence in a bucket gives
+ * nobody that right. S3 *admits* a file when it writes it or sets its ACL, and
+ * records the bucket, the mode and the uid.
+ *
+ * A1. The rules of S3 alone decide on an admitted file while it is in that
+ *     bucket, has lost no permission to read, and belongs to that uid or to the
+ *     bucket's.
+ * A2. Any other file has no grants, and the user's uid and gid must be able to
+ *     read it and to search the directories between it and the bucket.
+ * A3. A directory that a mount has created for another uid than the bucket's,
+ *     and that the user cannot read and search, is *barred*. The user cannot
+ *     change the keys below it, or list those that A2 covers.
+ *
+ * A record of release 0.6.0 or older has no admission, and a copy of a bucket
+ * that a mount has created cannot be recognized. Such a file counts as being in
+ * its bucket if neither it nor a directory above it has ever been moved.
+ *
+ * Errors are those of client/api/fs_whole.h. */
+#pragma once
+
+#include <errno.h>
+
+#include "gateway/store/object.h"
+
+#define ADMISSION_REFUSED (-EDOM)
+
+/* What the directories between a bucket and a key allow. */
+struct admission_path {
+    uint64_t directory; /* the last of them; 0: one is missing */
+    bool has_moved;
+    bool is_closed;  /* one cannot be searched */
+    size_t bar_size; /* of the key of the first barred one; 0: none is */
+};
+
+/* A bucket as one user sees it, for one request. Pointers are borrowed. */
+struct admission_view {
+    struct client *client;
+    const struct bucket *bucket;
+    uid_t uid;
+    gid_t gid;
+    bool is_bucket_uid; /* it also has the rights of the bucket's uid */
+
+    /* The latest path, which the keys of a listing share. */
+    char prefix[S3_KEY_SIZE_MAX + 1];
+    struct admission_path path;
+};
+
+/* The view of the request's user. An anonymous one has the rights of others,
+ * and the administrator also those of the bucket's uid. */
+struct admission_view admission_view_of(const struct s3_request *request,
+                                        const struct bucket *bucket);
+
+/* The view of the uid of the bucket's directory. */
+struct admission_view admission_view_of_owner(struct client *client,
+                                              const struct bucket *bucket);
+
+/* Apply A1 and A2 to an object that was looked up: remove the grants that have
+ * ended from its record, and the owner too if it is of another bucket.
+ * Errors: ADMISSION_REFUSED; -ESTALE it has been moved or removed meanwhile */
+MUST_CHECK int admission_apply(struct admission_view *view,
+                               const char *key,
+                               struct object *object);
+
+/* Find the first barred directory above the last name in `key`. Returns the
+ * size of that directory's key, 0 if there is none, or a negative errno. */
+MUST_CHECK int admission_find_bar(struct admission_view *view, const char *key);
+
+/* Prepare a described object for a listing or an event: conceal its digests if
+ * A2 refuses it. If A3 hides it, the result is that of admission_find_bar(). */
+MUST_CHECK int admission_screen(struct admission_view *view,
+                                const char *key,
+                                struct object *object);
