@@ -2,6 +2,8 @@
  * again. versioning.c decides on these steps and their order. */
 #include "gateway/store/history_edit.h"
 
+#include <string.h>
+
 #include "client/annotation/record.h"
 #include "gateway/store/history.h"
 #include "gateway/store/history_name.h"
@@ -204,6 +206,53 @@ static int follow_directory(const struct change *change,
     return rc == -EPERM ? 0 : rc;
 }
 
+/* Get the latest arrival of the directories between the bucket and the key. */
+static int get_arrival(const struct change *change, int64_t *ret_ns)
+{
+    struct tree tree = change_tree(change);
+    const char *slash = strchr(change->key, '/');
+    int rc;
+
+    if (slash == NULL) {
+        return 0;
+    }
+    rc = fs_whole_walk(tree.client, tree.root, change->key,
+                       (size_t)(slash - change->key), &tree.root);
+    return rc != 0 ? rc : tree_latest_arrival(tree, slash + 1, ret_ns);
+}
+
+/* If only its place shows whether a file is of this bucket
+ * (gateway/access/admission.h), record that before it gets another place. */
+static int record_admission(struct change *change,
+                            const struct object *object,
+                            bool is_at_key)
+{
+    const struct object_admission *old = &object->admission;
+    Gabion__S3__Annotation *annotation;
+    struct fs_info info;
+    int64_t arrived_ns = 0;
+    int rc;
+
+    if (!old->is_of_s3 || old->bucket_created_ns != 0 ||
+        old->bucket_ino == change->bucket->info.ino) {
+        return 0;
+    }
+    rc = is_at_key ? 0 : get_arrival(change, &arrived_ns);
+    if (rc == 0) {
+        rc = renew_annotation(change, object, &info, &annotation);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    object_admit(&change->arena, change->bucket, annotation->object, old->mode,
+                 old->uid);
+    if (arrived_ns != 0 || info.arrived_ns != 0) {
+        annotation->object->admission->bucket_created_ns = OBJECT_NO_BUCKET;
+    }
+    return annotation_replace(change->store->client, &info, annotation,
+                              info.mode);
+}
+
 int history_edit_link(struct change *change,
                       const struct object *object,
                       struct fs_name name,
@@ -212,6 +261,9 @@ int history_edit_link(struct change *change,
 {
     int rc = history_edit_record_version(change, object);
 
+    if (rc == 0) {
+        rc = record_admission(change, object, is_at_key);
+    }
     if (rc == 0) {
         rc = follow_directory(change, &object->info);
     }
