@@ -161,6 +161,7 @@ class Apply(FileTestCase):
 
     def test_the_settings_of_a_bucket_are_set_and_removed_without_its_objects(self):
         self.bucket = self.new_bucket()
+        self.allow_public()
         self.put("a", b"kept")
         cors = [{"AllowedOrigins": ["*"], "AllowedMethods": ["GET", "PUT"], "MaxAgeSeconds": 60}]
         (self.folder / "cors.json").write_text(json.dumps({"CORSRules": cors}, indent=2), "utf-16")
@@ -195,6 +196,21 @@ class Apply(FileTestCase):
         self.assertEqual([self.status(self.user, "GET", f"/{self.bucket}?{name}")
                           for name in ("cors", "tagging", "policy", "lifecycle")], [404] * 4)
         self.assertEqual((self.keys(), self.get("a")), (["a", "b"], b"kept"))
+
+    def test_a_new_bucket_is_public_only_if_its_section_says_so(self):
+        public = ('policy = {"Statement": {"Effect": "Allow", "Principal": "*", '
+                  '"Action": "s3:GetObject", "Resource": "*"}}\n')
+        sections = {"closed": "", "www": public, "open": "public_access_block = none\n"}
+        self.apply("".join(f"[bucket @{name}]\nowner = {self.user.name}\n{text}"
+                           for name, text in sections.items()))
+        for name, statuses in ("closed", [403, 403]), ("www", [403, 200]), ("open", [200, 200]):
+            target = f"/{self.prefix}{name}/a"
+            self.assertEqual(self.status(self.user, "PUT", target), 200)
+            upload = s3test.request("PUT", target, {"x-amz-acl": "public-read"}, user=self.user)
+            self.assertEqual([upload.status, self.status(None, "GET", target)], statuses, name)
+        self.assertIn("public_access_block = none", self.attempt("[bucket @closed]\n" + public)[1])
+        self.apply("[bucket @closed]\npublic_access_block = none\n" + public)
+        self.assertEqual(self.status(None, "GET", "/@closed/a"), 200)
 
     def test_a_user_gets_its_path_and_a_secret_from_a_file(self):
         (self.folder / "secret").write_text(SECRET + "\r\n")

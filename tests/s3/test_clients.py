@@ -143,6 +143,7 @@ class Tools(ClientTestCase):
         self.assertHoldsTree(self.directory)
         s3cmd("sync", f"s3://{self.bucket}/", f"{self.restored}/")
         self.assertHoldsTree(self.restored)
+        self.allow_public()
         s3cmd("setacl", "--acl-public", f"s3://{self.bucket}/a.txt")
         self.assertEqual(self.curl(f"{s3test.ENDPOINT}/{self.bucket}/a.txt"), 200)
         s3cmd("rb", "--recursive", "--force", f"s3://{self.bucket}")

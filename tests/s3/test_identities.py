@@ -59,6 +59,7 @@ class Policies(Case):
         user, name = s3test.new_user(), s3test.unique("own")
         s3 = connect(user)
         s3.create_bucket(Bucket=name)
+        s3.delete_public_access_block(Bucket=name)
         s3.put_object(Bucket=name, Key="k", GrantRead=f"id={user.name}")
         text = policy(allow("s3:PutObject", f"{name}/*"))
         user_command("policy", user.name, "FILE", text="\ufeff" + text.replace("\n", "\r\n"))

@@ -300,6 +300,7 @@ class Mount(LockTestCase):
     def test_a_replaced_version_in_another_realm_keeps_its_tags_and_grants(self):
         s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}/home")
         name, tags = dict(Bucket=self.bucket, Key="home/key"), [{"Key": "a", "Value": "b"}]
+        self.allow_public()
         old = self.put("home/key", b"old", ACL="public-read", **locked())
         self.s3.put_object_tagging(**name, Tagging={"TagSet": tags})
         self.s3.put_object_acl(**name, ACL="private")

@@ -126,6 +126,7 @@ class Directories(s3test.TestCase):
         self.assertEqual((top / "unused").read_bytes(), b"1")
 
     def test_the_policy_follows_a_renamed_bucket(self):
+        self.allow_public()
         self.put("k", b"1")
         self.s3.put_bucket_policy(Bucket=self.bucket, Policy=json.dumps({"Statement": [
             {"Effect": effect, "Principal": "*", "Action": action,
@@ -161,6 +162,7 @@ class Directories(s3test.TestCase):
         self.assertEqual(self.permissions("a/b")[:2], ("0o42775", 2000))
 
     def test_the_group_keeps_what_was_public_for_a_while(self):
+        self.allow_public()
         (self.directory / "acl").mkdir()
         run("setfacl", "-dm", "g:2000:r,o::-", self.directory / "acl")
         self.directory.chmod(0o2750)
