@@ -47,6 +47,12 @@ int s3_master_read(const struct tree_call *call,
     Gabion__InspectReply *reply;
     int rc = s3_inspect(call, FILESYSTEM_ROOT, &reply, msg);
 
+    /* Nodes leave the secret out of their replies to clients. */
+    if (rc == 0 && reply->info[0]->attr->has_annotation &&
+        reply->info[0]->annotation.len == 0) {
+        protobuf_c_message_free_unpacked(&reply->base, NULL);
+        rc = -EACCES;
+    }
     if (rc == -EACCES) {
         errmsg_set(msg,
                    "permission denied: this command needs an administrator's "

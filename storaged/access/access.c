@@ -6,6 +6,7 @@
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_map.h"
 #include "cluster/map/cluster_reuse.h"
+#include "cluster/meta/ino.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/rpc/rpc_caller.h"
@@ -216,6 +217,34 @@ static int check_request(struct access *access,
     return -EACCES;
 }
 
+/* The root's annotation is the master secret of S3. A client that could set it
+ * would know it, and one that could compare it could test its guesses.
+ * Errors: -EACCES, with `why` */
+static int check_secret(struct access *access,
+                        struct rpc_request *request,
+                        struct errmsg *why)
+{
+    const Gabion__SubmitRequest *submit =
+        (const void *)rpc_request_message(request);
+    struct rpc_caller caller;
+
+    for (size_t i = 0;
+         rpc_request_method(request) == &rpc_meta_submit && i < submit->n_op;
+         i++) {
+        const Gabion__Op *op = submit->op[i];
+
+        if (op->body_case == GABION__OP__BODY_ANNOTATE &&
+            op->annotate != NULL && op->annotate->ino == FILESYSTEM_ROOT &&
+            rpc_request_caller(request, &caller) == 0 &&
+            caller.role.kind == ROLE_CLIENT) {
+            refuse(access, &caller, &rpc_meta_submit,
+                   "only administrators may set the master secret", why);
+            return -EACCES;
+        }
+    }
+    return 0;
+}
+
 /* rpc_handler. access_admit() has dealt with clients that the map does not
  * list. */
 static void authorize_and_throttle(struct rpc_request *request, void *context)
@@ -230,9 +259,9 @@ static void authorize_and_throttle(struct rpc_request *request, void *context)
     struct rpc_caller caller;
     const struct cluster_client_entry *client =
         find_client(map, request, &caller);
-    int rc = 0;
+    int rc = check_secret(wrapper->access, request, &why);
 
-    if (client != NULL) {
+    if (rc == 0 && client != NULL) {
         call.client = client->id;
         call.limits = client->limits;
         rc =

@@ -4,11 +4,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "common/rpc/rpc_caller.h"
 #include "common/thread/backoff.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
@@ -327,7 +329,7 @@ static int look_up_dot(struct meta_reader *reader,
     return rc;
 }
 
-/* The only read whose reply depends on the caller. */
+/* A confined client sees only a part of the trash. */
 static int read_visible_trash(struct meta_reader *reader,
                               const struct pending *pending,
                               ProtobufCMessage **ret_reply)
@@ -343,6 +345,29 @@ static int read_visible_trash(struct meta_reader *reader,
     cluster_map_unref(map);
     *ret_reply = (ProtobufCMessage *)reply;
     return rc;
+}
+
+/* The root's annotation is the master secret of S3, in snapshots too. No entry
+ * refers to the root, so only Inspect reaches it. */
+static void hide_secret(const struct rpc_request *rpc,
+                        ProtobufCMessage *message)
+{
+    const Gabion__InspectReply *reply = (Gabion__InspectReply *)message;
+    struct rpc_caller caller;
+
+    for (size_t i = 0;
+         rpc_request_method(rpc) == &rpc_meta_inspect && i < reply->n_info;
+         i++) {
+        Gabion__InodeInfo *info = reply->info[i];
+
+        if (info->attr != NULL && info->attr->ino == FILESYSTEM_ROOT &&
+            rpc_request_caller(rpc, &caller) == 0 &&
+            caller.role.kind == ROLE_CLIENT) {
+            info->attr->has_annotation = info->annotation.len > 0;
+            free(info->annotation.data);
+            info->annotation = (ProtobufCBinaryData){ 0 };
+        }
+    }
 }
 
 /* Run the call on the last commit. `*ret_reply` is to be freed after 0. */
@@ -505,6 +530,7 @@ static void read_ready(struct shard_read *read, int rc)
     if (rc == 0) {
         enqueue(pending, &conflict, reply);
         claim_lock(pending, reply);
+        hide_secret(pending->rpc, reply);
     }
     if (rc == 0 && meta_reply_get_error(reply) == EINPROGRESS) {
         protobuf_c_message_free_unpacked(reply, NULL);

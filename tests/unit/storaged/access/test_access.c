@@ -7,6 +7,7 @@
 
 #include <check.h>
 
+#include "cli/admin/s3_master.h"
 #include "cli/command_list.h"
 #include "cluster/calls/cluster_client.h"
 #include "cluster/meta/ino.h"
@@ -536,6 +537,42 @@ START_TEST(a_confined_client_has_its_directory_and_nothing_else)
 END_TEST
 
 /* Whether the node knows of the limit. */
+START_TEST(no_client_reads_or_sets_the_master_secret)
+{
+    struct rpc_client *laptop = connect_as(identity_issue("ours", LAPTOP, 60));
+    struct tree_call admin = { .rpc = connect_as(
+                                   identity_issue("ours", "admin/a", 60)) };
+    Gabion__SubmitRequest submit = GABION__SUBMIT_REQUEST__INIT;
+    Gabion__Annotate annotate = GABION__ANNOTATE__INIT;
+    Gabion__Op op = GABION__OP__INIT, *ops[] = { &op };
+    struct access_key_master master;
+    struct errmsg msg = { "" };
+    Gabion__InspectReply *reply;
+    struct tree_call client;
+
+    admin.map = fetch_map(admin.rpc);
+    ck_assert_msg(s3_master_prepare(&admin, &master, &msg) == 0, "%s",
+                  msg.text);
+    client = (struct tree_call){ .rpc = laptop, .map = admin.map };
+    ck_assert_int_eq(s3_inspect(&client, FILESYSTEM_ROOT, &reply, &msg), 0);
+    ck_assert_uint_eq(reply->info[0]->annotation.len, 0);
+    gabion__inspect_reply__free_unpacked(reply, NULL);
+    ck_assert_int_eq(s3_master_read(&client, &master, &msg), -EACCES);
+
+    annotate.ino = FILESYSTEM_ROOT;
+    op.body_case = GABION__OP__BODY_ANNOTATE;
+    op.annotate = &annotate;
+    submit.cluster = map->id;
+    submit.op = ops;
+    submit.n_op = 1;
+    ck_assert(says(ask_for(laptop, &rpc_meta_submit, &submit.base),
+                   "only administrators"));
+    cluster_map_unref(admin.map);
+    rpc_client_free(admin.rpc);
+    rpc_client_free(laptop);
+}
+END_TEST
+
 static bool is_limited(struct rpc_client *rpc, const char *name, uint32_t ops)
 {
     struct cluster_map *newest = fetch_map(rpc);
@@ -785,6 +822,7 @@ int main(void)
     tcase_add_test(tc, every_declared_rpc_is_served_and_guarded);
     tcase_add_test(tc, a_confined_client_has_its_directory_and_nothing_else);
     tcase_add_test(tc, a_confined_client_that_is_not_known_yet_must_wait);
+    tcase_add_test(tc, no_client_reads_or_sets_the_master_secret);
     tcase_add_test(tc, a_limited_client_waits_and_others_do_not);
     tcase_add_test(tc, a_forwarded_call_has_the_rights_of_its_caller);
     suite_add_tcase(suite, tc);
