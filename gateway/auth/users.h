@@ -32,7 +32,8 @@ struct user {
     const uint64_t *aliases; /* its ids in other clusters */
     size_t n_aliases;
     char name[ROLE_NAME_SIZE];
-    uint32_t uid, gid; /* of new files, after the client's --squash */
+    bool has_predecessor; /* a removed user had that name */
+    uint32_t uid, gid;    /* of new files, after the client's --squash */
     /* The client's --path, from the root of the filesystem, such as
      * "/buckets/www"; "": not confined to a directory. */
     const char *path;
