@@ -30,6 +30,7 @@ cluster_sources = files(
   'map/cluster_map.c',
   'map/cluster_map_load.c',
   'map/cluster_reuse.c',
+  'map/cluster_revoked.c',
   'map/cluster_s3.c',
   'map/cluster_settings.c',
   'map/cluster_slots.c',

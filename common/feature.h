@@ -87,5 +87,8 @@
 /* Shards keep the marks of the mounts' journals. */
 #define FEATURE_LEVEL_JOURNALS FEATURE_LEVEL_DORMANCY
 
+/* The map records the revoked keys and removed users of S3. */
+#define FEATURE_LEVEL_REVOKED_KEYS FEATURE_LEVEL_DORMANCY
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_DORMANCY

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "cli/admin/map_change.h"
+#include "cluster/map/cluster_revoked.h"
 #include "common/feature.h"
 
 Gabion__S3Identity *s3_identity_copy(struct arena *arena,
@@ -53,6 +54,23 @@ static void *extend(struct arena *arena, const void *array, size_t n)
     return n > 0 ? memcpy(copy, array, n * sizeof(void *)) : copy;
 }
 
+int s3_identity_seal_key(struct arena *arena,
+                         const struct access_key_master *master,
+                         struct access_key_pair pair,
+                         Gabion__S3Key *key)
+{
+    struct access_key_import *import =
+        ARENA_NEW(arena, struct access_key_import, 1);
+    int rc = access_key_seal(master, key->access_key, pair, import);
+
+    if (rc == 0) {
+        key->imported_key = import->id;
+        key->sealed_secret =
+            (ProtobufCBinaryData){ sizeof import->sealed, import->sealed };
+    }
+    return rc;
+}
+
 int s3_identity_add_key(struct arena *arena,
                         Gabion__S3Identity *identity,
                         const struct access_key_master *master,
@@ -66,13 +84,7 @@ int s3_identity_add_key(struct arena *arena,
     key->access_key = arena_alloc(arena, ACCESS_KEY_ID_SIZE);
     rc = access_key_generate_id(key->access_key);
     if (rc == 0 && pair.id != NULL) {
-        struct access_key_import *import =
-            ARENA_NEW(arena, struct access_key_import, 1);
-
-        rc = access_key_seal(master, key->access_key, pair, import);
-        key->imported_key = import->id;
-        key->sealed_secret =
-            (ProtobufCBinaryData){ sizeof import->sealed, import->sealed };
+        rc = s3_identity_seal_key(arena, master, pair, key);
     }
     if (rc == 0) {
         identity->key = extend(arena, identity->key, identity->n_key);
@@ -104,6 +116,48 @@ bool s3_identity_key_has_pair(const struct access_key_master *master,
     return pair.id != NULL && strcmp(pair.id, cluster_s3_key_id(key)) == 0 &&
            cluster_s3_key_secret(master, key, secret) == 0 &&
            strcmp(pair.secret, secret) == 0;
+}
+
+bool s3_identity_is_revoked(const Gabion__RemovedCopies *revoked,
+                            const struct access_key_master *master,
+                            struct access_key_pair pair)
+{
+    for (size_t i = 0; revoked != NULL && i < revoked->n_key; i++) {
+        if (cluster_revoked_has_pair(revoked->key[i]) &&
+            s3_identity_key_has_pair(master, revoked->key[i], pair)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+size_t s3_identity_drop_revoked(Gabion__S3Identity *identity,
+                                const Gabion__RemovedCopies *revoked,
+                                const struct access_key_master *master)
+{
+    size_t n_before = identity->n_key + identity->n_web;
+    char secret[ACCESS_KEY_SECRET_SIZE];
+    size_t n_webs = 0;
+
+    for (size_t i = identity->n_key; i-- > 0;) {
+        const Gabion__S3Key *key = identity->key[i];
+        const struct access_key_pair pair = { cluster_s3_key_id(key), secret };
+
+        if (cluster_revoked_find_key(revoked, key->access_key) != NULL ||
+            (master != NULL &&
+             cluster_s3_key_secret(master, key, secret) == 0 &&
+             s3_identity_is_revoked(revoked, master, pair))) {
+            s3_identity_remove_key(identity, key);
+        }
+    }
+    explicit_bzero(secret, sizeof secret);
+    for (size_t i = 0; i < identity->n_web; i++) {
+        if (cluster_revoked_find_key(revoked, identity->web[i]->id) == NULL) {
+            identity->web[n_webs++] = identity->web[i];
+        }
+    }
+    identity->n_web = n_webs;
+    return n_before - identity->n_key - identity->n_web;
 }
 
 static bool admit_same_tokens(const Gabion__S3WebIdentity *a,
@@ -291,16 +345,18 @@ size_t s3_identity_size(Gabion__S3Identity *identity)
                : 0;
 }
 
-int s3_identity_save(const struct tree_call *call,
-                     const struct cluster_client_entry *client,
-                     Gabion__S3Identity *identity,
-                     struct errmsg *msg)
+static int save(const struct tree_call *call,
+                const struct cluster_client_entry *client,
+                Gabion__S3Identity *identity,
+                bool is_copying,
+                struct errmsg *msg)
 {
     Gabion__ChangeS3User change;
     struct cluster_client_entry entry = *client;
     struct stored_user stored;
 
     gabion__change_s3_user__init(&change);
+    change.is_copying = is_copying;
     change.previous_key = entry.s3.access_key;
     if (entry.s3.identity != NULL) {
         change.previous_revision = entry.s3.identity->revision;
@@ -319,4 +375,20 @@ int s3_identity_save(const struct tree_call *call,
     return CALL_CHANGE_CLIENT(TO_PLANNER(call->rpc, call->map, msg), NULL,
                               .name = entry.name, .id = entry.id,
                               .s3 = &change);
+}
+
+int s3_identity_save(const struct tree_call *call,
+                     const struct cluster_client_entry *client,
+                     Gabion__S3Identity *identity,
+                     struct errmsg *msg)
+{
+    return save(call, client, identity, false, msg);
+}
+
+int s3_identity_save_copy(const struct tree_call *call,
+                          const struct cluster_client_entry *client,
+                          Gabion__S3Identity *identity,
+                          struct errmsg *msg)
+{
+    return save(call, client, identity, true, msg);
 }

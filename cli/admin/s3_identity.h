@@ -26,6 +26,13 @@ MUST_CHECK int s3_identity_add_key(struct arena *arena,
                                    struct access_key_pair pair,
                                    Gabion__S3Key **ret_key);
 
+/* Give a key, which has its generated id, an importable pair.
+ * Errors: -ENOMEM */
+MUST_CHECK int s3_identity_seal_key(struct arena *arena,
+                                    const struct access_key_master *master,
+                                    struct access_key_pair pair,
+                                    Gabion__S3Key *key);
+
 /* Remove one of the identity's keys. The others keep their order. */
 void s3_identity_remove_key(Gabion__S3Identity *identity,
                             const Gabion__S3Key *key);
@@ -34,6 +41,17 @@ void s3_identity_remove_key(Gabion__S3Identity *identity,
 bool s3_identity_key_has_pair(const struct access_key_master *master,
                               const Gabion__S3Key *key,
                               struct access_key_pair pair);
+
+/* Whether `revoked`, which may be NULL, has `pair`, whose id may be NULL. */
+bool s3_identity_is_revoked(const Gabion__RemovedCopies *revoked,
+                            const struct access_key_master *master,
+                            struct access_key_pair pair);
+
+/* Remove the keys and web identities that `revoked` has, and return their
+ * number. Without `master`, only their generated ids are compared. */
+size_t s3_identity_drop_revoked(Gabion__S3Identity *identity,
+                                const Gabion__RemovedCopies *revoked,
+                                const struct access_key_master *master);
 
 /* Add a web identity, or replace the one with the same issuer, audience, claim
  * and value, whose temporary keys stay valid. The id of `wanted` is ignored,
@@ -67,3 +85,10 @@ MUST_CHECK int s3_identity_save(const struct tree_call *call,
                                 const struct cluster_client_entry *client,
                                 Gabion__S3Identity *identity,
                                 struct errmsg *msg);
+
+/* As s3_identity_save(), for a change that only follows another cluster. What
+ * the client loses is not revoked, because a later stream may have it. */
+MUST_CHECK int s3_identity_save_copy(const struct tree_call *call,
+                                     const struct cluster_client_entry *client,
+                                     Gabion__S3Identity *identity,
+                                     struct errmsg *msg);

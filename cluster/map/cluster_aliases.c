@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/map/cluster_revoked.h"
 #include "cluster/map/id_list.h"
 
 const char *cluster_aliases_find(const struct cluster_map *map, uint64_t id)
@@ -40,6 +41,16 @@ static void remove_at(Gabion__ClusterMap *message, size_t index)
     message->alias[index] = message->alias[--message->n_alias];
 }
 
+/* An older stream still has the alias, and must not bring it back. */
+static int revoke_at(Gabion__ClusterMap *message, size_t index)
+{
+    const Gabion__UserAlias *alias = message->alias[index];
+    int rc = cluster_revoked_add_user(message, alias->id, alias->name);
+
+    remove_at(message, index);
+    return rc;
+}
+
 int cluster_aliases_change(Gabion__ClusterMap *message,
                            const Gabion__UserAlias *alias)
 {
@@ -50,16 +61,14 @@ int cluster_aliases_change(Gabion__ClusterMap *message,
     }
     for (size_t i = 0; i < message->n_alias; i++) {
         if (message->alias[i]->id == alias->id) {
-            if (!is_wanted) {
-                remove_at(message, i);
-            }
-            return 0;
+            return is_wanted ? 0 : revoke_at(message, i);
         }
     }
     for (size_t i = 0; i < message->n_client; i++) {
         is_wanted &= message->client[i]->id != alias->id;
     }
     if (!is_wanted ||
+        cluster_revoked_has_user(message->removed_copies, alias->id) ||
         id_list_has64(message->forgotten, message->n_forgotten, alias->id)) {
         return 0;
     }

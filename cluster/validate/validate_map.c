@@ -6,6 +6,7 @@
 #include "cluster/map/cluster_keys.h"
 #include "cluster/map/cluster_map.h"
 #include "cluster/map/cluster_reuse.h"
+#include "cluster/map/cluster_revoked.h"
 #include "cluster/map/cluster_s3.h"
 #include "cluster/map/id_list.h"
 #include "cluster/meta/ino.h"
@@ -445,8 +446,9 @@ static int validate_clients(const Gabion__ClusterMap *map, struct errmsg *msg)
                      "more than %u clients", MAP_CLIENTS_MAX);
 
     if (rc == 0 && map->removed_copies != NULL) {
-        rc = REQUIRE(map->removed_copies->n_copy <= CLUSTER_S3_REMOVED_MAX, msg,
-                     "more than %u removed S3 users", CLUSTER_S3_REMOVED_MAX);
+        rc = REQUIRE(map->removed_copies->n_copy <= CLUSTER_S3_REMOVED_MAX &&
+                         cluster_revoked_is_valid(map->removed_copies),
+                     msg, "too many or invalid revoked S3 users and keys");
     }
     for (size_t i = 0; i < map->n_client && rc == 0; i++) {
         const Gabion__Client *client = map->client[i];

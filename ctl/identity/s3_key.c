@@ -351,6 +351,14 @@ int s3_key_issue(struct s3_edit *edit,
         errmsg_set(msg, "the user already has the access key '%s'", pair.id);
         return -EEXIST;
     }
+    if (s3_identity_is_revoked(edit->call->map->removed_copies, &edit->master,
+                               pair)) {
+        errmsg_set(msg,
+                   "the key pair '%s' has been revoked: choose another secret "
+                   "key",
+                   pair.id);
+        return -EKEYREVOKED;
+    }
     make_room(edit->identity);
     rc = s3_identity_add_key(&edit->arena, edit->identity, &edit->master, pair,
                              ret_key);
@@ -385,6 +393,7 @@ static int replace(struct s3_edit *edit,
     old->policy = former.policy;
     old->expires_s = new->expires_s != 0 ? new->expires_s : former.expires_s;
     *new = former;
+    new->is_rotated = true;
     if (until_s == 0) {
         s3_identity_remove_key(edit->identity, new);
     } else if (former.expires_s == 0 || former.expires_s > until_s) {

@@ -3,8 +3,10 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/feature.h"
 
+#include "client/api/fs_whole.h"
 #include "transfer/backup/backup_identity.h"
 #include "transfer/carry/carry_access.h"
+#include "transfer/carry/carry_identities.h"
 
 /* A cluster has its own revocations if it has stored the newest backup. */
 static int check_own(const struct command_run *run,
@@ -36,7 +38,9 @@ static const Gabion__Carried *read_root(struct part_reader reader,
     int rc;
 
     reader.is_selective = true;
-    rc = part_reader_open(&reader, backup, &ignored);
+    rc = backup->chain_length > 0
+             ? part_reader_open(&reader, backup, &ignored)
+             : part_reader_open_parts(&reader, &backup->manifest, &ignored);
     rc = rc != 0 ? rc : stream_reader_plan(reader.stream, &plan);
     rc = rc != 0 ? rc : stream_reader_next(reader.stream, &record);
     if (rc == 0 && record.kind == STREAM_INODE && record.node == 0 &&
@@ -83,33 +87,107 @@ static int apply(const struct command_run *run,
     return rc;
 }
 
-int backup_access_restore(const struct command_run *run,
-                          const struct command_archive *source,
-                          const struct backup *backup)
+static bool is_sent_by(const Gabion__Carried *carried, uint64_t cluster)
+{
+    return carried->identities != NULL &&
+           carried->identities->cluster == cluster;
+}
+
+/* Several clusters may have stored backups in one archive, and the operator may
+ * lack the secret of the last one. A backup whose base is lost still counts. */
+static void find_roots(const struct command_run *run,
+                       const struct command_archive *source,
+                       const struct backup *backup,
+                       struct backup_access *access)
 {
     const struct archive *archive = &source->archive;
     const struct backup *next = archive->backups + archive->n_backups;
-    const Gabion__Carried *carried = NULL;
+
+    while (next != backup) {
+        struct backup_root root = { .created_ms =
+                                        (--next)->manifest.created_ms };
+
+        if (next->chain_length > 0 || next->state == BACKUP_COMPLETE) {
+            root.carried = read_root(source->reader, next, &access->arena);
+        }
+        if (access->newest.carried == NULL) {
+            access->newest = access->users = root;
+        }
+        if (root.carried != NULL &&
+            (!carry_identities_has_secrets() ||
+             is_sent_by(root.carried, run->cluster.map->id) ||
+             carry_identities_has_secret(root.carried))) {
+            access->users = root;
+            return;
+        }
+    }
+}
+
+static bool has_users(const struct command_run *run,
+                      const struct backup_access *access)
+{
+    return access->users.carried != NULL &&
+           !is_sent_by(access->users.carried, run->cluster.map->id) &&
+           carry_identities_has_secret(access->users.carried);
+}
+
+static int revoke_s3(const struct command_run *run,
+                     const struct backup_access *access)
+{
+    struct tree_call call = { .rpc = run->cluster.rpc };
+    int rc;
+
+    if (access->newest.carried == NULL ||
+        run->cluster.map->feature_level < FEATURE_LEVEL_CARRYING) {
+        return 0;
+    }
+    call.map = fs_whole_map(access->client);
+    rc = carry_identities_apply(
+        &call, access->newest.carried,
+        CARRY_IS_QUIET | CARRY_ONLY_REVOKES |
+            (has_users(run, access) ? CARRY_IS_TRUSTED : 0),
+        run->msg);
+    cluster_map_unref(call.map);
+    return rc;
+}
+
+int backup_access_restore(const struct command_run *run,
+                          const struct command_archive *source,
+                          const struct backup *backup,
+                          struct backup_access *access)
+{
     struct backup_identity identity;
-    struct arena arena = { 0 };
-    bool is_own;
+    bool is_own = true;
     int rc = backup_identity_read(run, &identity);
 
-    if (rc != 0 || identity.authority == 0 || identity.is_client ||
-        run->cluster.map->feature_level < FEATURE_LEVEL_REVOCATION) {
+    if (rc != 0 || identity.is_client) {
         return rc;
     }
-    rc = check_own(run, archive, &is_own);
-    if (rc != 0 || is_own) {
-        return rc;
+    find_roots(run, source, backup, access);
+    if (identity.authority != 0 &&
+        run->cluster.map->feature_level >= FEATURE_LEVEL_REVOCATION) {
+        rc = check_own(run, &source->archive, &is_own);
     }
-    do {
-        next--;
-        carried = next->chain_length > 0
-                      ? read_root(source->reader, next, &arena)
-                      : NULL;
-    } while (carried == NULL && next != backup);
-    rc = apply(run, carried, identity.authority, next->manifest.created_ms);
-    arena_close(&arena);
-    return rc;
+    if (rc == 0 && !is_own) {
+        rc = apply(run, access->newest.carried, identity.authority,
+                   access->newest.created_ms);
+    }
+    return rc != 0 ? rc : revoke_s3(run, access);
+}
+
+/* A backup of release 0.6.0 can remove only the users that already exist. */
+int backup_access_finish(const struct command_run *run,
+                         const struct backup_access *access)
+{
+    if (!has_users(run, access)) {
+        return 0;
+    }
+    (void)fprintf(stderr,
+                  "gabion: warning: the revocations of S3 users and keys are "
+                  "known up to the backup of %s: repeat any later gabion s3 "
+                  "user remove, remove-key and rotate\n",
+                  snapshot_time_text(access->newest.created_ms).text);
+    return access->users.carried != access->newest.carried
+               ? revoke_s3(run, access)
+               : 0;
 }

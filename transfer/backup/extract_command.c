@@ -28,6 +28,7 @@ struct retrieval {
     const struct command_run *run; /* borrowed */
     struct command_archive source;
     struct backup *backup; /* borrowed; NULL: read standard input */
+    struct backup_access access;
     struct stream_file input;
     struct stream_reader *stream;       /* owned: of `input` */
     struct command_receiving receiving; /* zeroed with --local */
@@ -184,6 +185,7 @@ static int receive_named(const struct retrieval *work,
     config.name = is_name_taken(work, backup) ? name : NULL;
     config.is_intermediate = backup != work->backup;
     config.goal = work->backup->manifest.name;
+    config.users = work->access.users.carried;
     return receive_stream(&config, work->source.reader.stream, ret_totals,
                           work->run->msg);
 }
@@ -370,7 +372,9 @@ int command_receive_from(const struct command_run *run)
         rc = command_prepare_receive(run, &work.receiving);
     }
     if (rc == 0 && !is_local && work.backup != NULL) {
-        rc = backup_access_restore(run, &work.source, work.backup);
+        work.access.client = work.receiving.config.client;
+        rc =
+            backup_access_restore(run, &work.source, work.backup, &work.access);
     }
     if (rc == 0) {
         rc = is_local || work.backup == NULL || option(&work, "path") != NULL
@@ -383,6 +387,7 @@ int command_receive_from(const struct command_run *run)
     if (rc == 0 && !is_local && work.n_received > 0 &&
         option(&work, "path") == NULL) {
         print_omissions();
+        rc = backup_access_finish(run, &work.access);
     }
     if (work.source.reader.damage.text[0] != '\0') {
         (void)fprintf(stderr, "gabion: warning: %s\n",
@@ -402,6 +407,7 @@ int command_receive_from(const struct command_run *run)
         rc = -EPERM;
     }
     command_close_receive(&work.receiving);
+    arena_close(&work.access.arena);
     snapshot_list_free(work.list);
     stream_reader_free(work.stream);
     command_archive_close(&work.source);

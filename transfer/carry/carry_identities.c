@@ -8,9 +8,12 @@
 #include "cli/admin/client_change.h"
 #include "cli/admin/newest_map.h"
 #include "cli/admin/s3_identity.h"
+#include "cluster/map/cluster_revoked.h"
 #include "common/config/text_file.h"
 #include "common/encoding.h"
 #include "common/feature.h"
+
+#include "transfer/carry/carry_revoked.h"
 
 #define VARIABLE "GABION_S3_SECRETS"
 
@@ -76,6 +79,14 @@ static bool parse_secret(char *line,
                0;
 }
 
+/* NULL: there is none. */
+static const char *secrets_path(void)
+{
+    const char *path = getenv(VARIABLE); /* NOLINT: no thread sets variables */
+
+    return path != NULL && path[0] != '\0' ? path : NULL;
+}
+
 /* Errors, described in `msg`: -ENOKEY none is given for this cluster; -EINVAL;
  * those of text_file_read() */
 static int find_secret(uint64_t cluster,
@@ -83,12 +94,12 @@ static int find_secret(uint64_t cluster,
                        struct access_key_master *ret_master,
                        struct errmsg *msg)
 {
-    const char *path = getenv(VARIABLE); /* NOLINT: no thread sets variables */
+    const char *path = secrets_path();
     struct text_file file;
     char id[17], *line;
     int rc;
 
-    if (path == NULL || path[0] == '\0') {
+    if (path == NULL) {
         return -ENOKEY;
     }
     rc = text_file_read(path, &file);
@@ -123,12 +134,29 @@ static int find_secret(uint64_t cluster,
     return rc;
 }
 
+bool carry_identities_has_secrets(void)
+{
+    return secrets_path() != NULL;
+}
+
+bool carry_identities_has_secret(const Gabion__Carried *carried)
+{
+    struct access_key_master master;
+    bool has_secret =
+        carried->identities != NULL &&
+        find_secret(carried->identities->cluster, false, &master, NULL) == 0;
+
+    explicit_bzero(&master, sizeof master);
+    return has_secret;
+}
+
 /* ------------------------------------------------------------------ copying */
 
 struct copying {
     struct tree_call *call;               /* borrowed */
     const Gabion__CarriedIdentities *all; /* borrowed */
-    struct access_key_master theirs, ours;
+    struct carry_masters masters;
+    Gabion__RemovedCopies *news; /* in `arena`: see carry_revoked_find() */
     struct arena arena;
     struct errmsg *msg; /* borrowed */
 };
@@ -153,8 +181,9 @@ static bool is_copy(const struct copying *copying,
            local->s3.identity->source == copying->all->cluster;
 }
 
-/* Add a key of the sender to `identity`. If `present` has the same pair, the
- * key keeps its generated id, and thereby its temporary keys. */
+/* Add a key of the sender to `identity`, with the generated id by which both
+ * clusters revoke it. If `present` has the same pair, the key keeps the id that
+ * it has there, and thereby its temporary keys. */
 static int copy_key(struct copying *copying,
                     const Gabion__S3Key *key,
                     const Gabion__S3Identity *present,
@@ -163,24 +192,30 @@ static int copy_key(struct copying *copying,
     char secret[ACCESS_KEY_SECRET_SIZE];
     const struct access_key_pair pair = { cluster_s3_key_id(key), secret };
     const Gabion__S3Key *same = s3_identity_find_key(present, pair.id);
-    Gabion__S3Key *copy;
-    int rc = cluster_s3_key_secret(&copying->theirs, key, secret);
+    Gabion__S3Key *copy = ARENA_NEW(&copying->arena, Gabion__S3Key, 1);
+    int rc = cluster_s3_key_secret(&copying->masters.theirs, key, secret);
 
     if (rc != 0 || !access_key_is_secret(secret)) {
         errmsg_set(copying->msg, "the secret in " VARIABLE " does not open its "
                                  "keys");
         return -EKEYREJECTED;
     }
-    rc = s3_identity_add_key(&copying->arena, identity, &copying->ours, pair,
-                             &copy);
-    if (rc == 0) {
-        if (same != NULL &&
-            s3_identity_key_has_pair(&copying->ours, same, pair)) {
-            *copy = *same;
-        }
-        copy->expires_s = key->expires_s;
-        copy->policy = key->policy;
+    if (same != NULL &&
+        s3_identity_key_has_pair(&copying->masters.ours, same, pair)) {
+        *copy = *same;
+    } else {
+        gabion__s3_key__init(copy);
+        copy->access_key = key->access_key;
+        rc = s3_identity_seal_key(&copying->arena, &copying->masters.ours, pair,
+                                  copy);
     }
+    if (!copy->is_rotated ||
+        (key->expires_s != 0 && key->expires_s < copy->expires_s)) {
+        copy->expires_s = key->expires_s;
+    }
+    copy->is_rotated |= key->is_rotated && copy->expires_s != 0;
+    copy->policy = key->policy;
+    identity->key[identity->n_key++] = copy;
     explicit_bzero(secret, sizeof secret);
     return rc;
 }
@@ -190,6 +225,7 @@ static int copy_identity(struct copying *copying,
                          const Gabion__S3Identity *present,
                          Gabion__S3Identity *ret_identity)
 {
+    const Gabion__RemovedCopies *revoked = copying->call->map->removed_copies;
     const Gabion__S3Identity *original = user->s3->identity;
     int rc = 0;
 
@@ -202,9 +238,23 @@ static int copy_identity(struct copying *copying,
         errmsg_set(copying->msg, "its keys are malformed");
         return -EINVAL;
     }
+    if (cluster_revoked_has_user(revoked, user->id) ||
+        cluster_revoked_has_user(revoked, original->source_id)) {
+        errmsg_set(copying->msg, "it has been removed");
+        return -EKEYREVOKED;
+    }
+    ret_identity->key =
+        ARENA_NEW(&copying->arena, Gabion__S3Key *, original->n_key + 1);
+    ret_identity->web = ARENA_NEW(&copying->arena, Gabion__S3WebIdentity *,
+                                  original->n_web + 1);
+    for (size_t i = 0; i < original->n_web; i++) {
+        ret_identity->web[i] = original->web[i];
+    }
     for (size_t i = 0; rc == 0 && i < original->n_key; i++) {
         rc = copy_key(copying, original->key[i], present, ret_identity);
     }
+    (void)s3_identity_drop_revoked(ret_identity, revoked,
+                                   &copying->masters.ours);
     return rc;
 }
 
@@ -277,7 +327,8 @@ static int copy_user(struct copying *copying, const Gabion__Client *user)
     }
     entry.s3.uid = user->s3->uid;
     entry.s3.gid = user->s3->gid;
-    return s3_identity_save(copying->call, &entry, &identity, copying->msg);
+    return s3_identity_save_copy(copying->call, &entry, &identity,
+                                 copying->msg);
 }
 
 /* ----------------------------------------------------------------- removing */
@@ -297,7 +348,15 @@ static bool has_lost_original(const struct copying *copying,
             return true;
         }
     }
-    for (size_t i = 0; i < copying->all->n_user; i++) {
+    return false;
+}
+
+/* Whether the original of `local` is a client that is no S3 user at present. */
+static bool is_original_idle(const struct copying *copying,
+                             const struct cluster_client_entry *local)
+{
+    for (size_t i = 0; is_copy(copying, local) && i < copying->all->n_user;
+         i++) {
         if (copying->all->user[i]->s3 == NULL &&
             strcmp(copying->all->user[i]->name, local->name) == 0) {
             return true;
@@ -325,6 +384,16 @@ static bool has_lost_copy(const struct copying *copying,
     return false;
 }
 
+/* Whether the sender records the removal of `local` or of its original. */
+static bool is_revoked(const struct copying *copying,
+                       const struct cluster_client_entry *local)
+{
+    return cluster_revoked_has_user(copying->news, local->id) ||
+           (local->s3.identity != NULL &&
+            cluster_revoked_has_user(copying->news,
+                                     local->s3.identity->source_id));
+}
+
 /* Give the user the version of this stream, which the map keeps after the
  * removal: see is_outdated(). */
 static int stamp(struct copying *copying,
@@ -344,9 +413,11 @@ static int stamp(struct copying *copying,
     return rc != 0 ? rc : newest_map(call->rpc, &call->map);
 }
 
-/* `user` is an entry of an earlier map. */
+/* `user` is an entry of an earlier map. If `may_return`, its id is not revoked.
+ */
 static int revoke_user(struct copying *copying,
-                       const struct cluster_client_entry *user)
+                       const struct cluster_client_entry *user,
+                       bool may_return)
 {
     struct tree_call *call = copying->call;
     const struct cluster_client_entry *local;
@@ -356,13 +427,20 @@ static int revoke_user(struct copying *copying,
     if (rc != 0 || local == NULL || !cluster_s3_is_user(local)) {
         return rc;
     }
-    return local->s3.owns_client
+    if (may_return) {
+        rc = s3_identity_save_copy(call, local, NULL, copying->msg);
+    } else if (!local->s3.owns_client) {
+        rc = s3_identity_save(call, local, NULL, copying->msg);
+    }
+    return rc == 0 && local->s3.owns_client
                ? client_remove(call->rpc, call->map, local->name, copying->msg)
-               : s3_identity_save(call, local, NULL, copying->msg);
+               : rc;
 }
 
+/* Of a stream that is not `is_current`, only the recorded removals count. */
 static int revoke_removed(struct copying *copying,
-                          const Gabion__Carried *carried)
+                          const Gabion__Carried *carried,
+                          bool is_current)
 {
     struct tree_call *call = copying->call;
     struct cluster_map *map = cluster_map_ref(call->map);
@@ -371,10 +449,15 @@ static int revoke_removed(struct copying *copying,
     for (size_t i = 0; rc == 0 && i < map->n_clients; i++) {
         const struct cluster_client_entry *local = &map->clients[i];
 
-        if (cluster_s3_is_user(local) &&
-            (has_lost_original(copying, carried, local) ||
-             has_lost_copy(copying, local))) {
-            rc = revoke_user(copying, local);
+        if (!cluster_s3_is_user(local)) {
+            continue;
+        }
+        if (is_revoked(copying, local) ||
+            (is_current && (has_lost_original(copying, carried, local) ||
+                            has_lost_copy(copying, local)))) {
+            rc = revoke_user(copying, local, false);
+        } else if (is_current && is_original_idle(copying, local)) {
+            rc = revoke_user(copying, local, true);
         }
     }
     cluster_map_unref(map);
@@ -427,9 +510,19 @@ static bool is_failback(const struct copying *copying)
     return false;
 }
 
-static int copy_users(struct copying *copying, const Gabion__Carried *carried)
+static bool has_copies(const struct copying *copying)
 {
-    int rc = revoke_removed(copying, carried);
+    for (size_t i = 0; i < copying->call->map->n_clients; i++) {
+        if (is_copy(copying, &copying->call->map->clients[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int copy_users(struct copying *copying)
+{
+    int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < copying->all->n_user; i++) {
         const Gabion__Client *user = copying->all->user[i];
@@ -449,14 +542,37 @@ static int copy_users(struct copying *copying, const Gabion__Carried *carried)
     return rc;
 }
 
+/* `masters` is NULL without the sender's secret. */
+static int follow(struct copying *copying,
+                  const Gabion__Carried *carried,
+                  const struct carry_masters *masters,
+                  bool copies)
+{
+    struct tree_call *call = copying->call;
+    int rc = newest_map(call->rpc, &call->map);
+    bool is_current = !is_outdated(copying);
+
+    if (rc != 0) {
+        return rc;
+    }
+    copying->news =
+        carry_revoked_find(call->map, copying->all, masters, &copying->arena);
+    rc = revoke_removed(copying, carried, is_current);
+    if (rc == 0) {
+        rc = carry_revoked_apply(call, copying->news, masters, copying->msg);
+    }
+    return rc == 0 && copies && is_current ? copy_users(copying) : rc;
+}
+
 int carry_identities_apply(struct tree_call *call,
                            const Gabion__Carried *carried,
-                           bool is_intermediate,
+                           unsigned flags,
                            struct errmsg *msg)
 {
     struct copying copying = { .call = call,
                                .all = carried->identities,
                                .msg = msg };
+    bool warns = (flags & CARRY_IS_QUIET) == 0;
     int rc;
 
     /* A cluster's own backup is older than its map. */
@@ -464,21 +580,22 @@ int carry_identities_apply(struct tree_call *call,
         copying.all->n_user > MAP_CLIENTS_MAX) {
         return 0;
     }
-    rc = find_secret(copying.all->cluster, !is_intermediate, &copying.theirs,
-                     msg);
-    if (rc == -ENOKEY && is_failback(&copying)) {
-        (void)fputs("gabion: warning: S3 users and keys that were removed at "
-                    "the sender stay valid here: add its secret to " VARIABLE
-                    "\n",
+    rc = find_secret(copying.all->cluster, warns, &copying.masters.theirs, msg);
+    if (rc == -ENOKEY && warns && is_failback(&copying)) {
+        (void)fputs("gabion: warning: the sender's new S3 users and keys are "
+                    "not copied, and some that it has removed may stay valid "
+                    "here: add its secret to " VARIABLE "\n",
                     stderr);
     }
-    if (rc != 0) {
-        return rc == -ENOKEY ? 0 : rc;
-    }
-    rc = s3_master_prepare(call, &copying.ours, msg);
-    rc = rc != 0 ? rc : newest_map(call->rpc, &call->map);
-    if (rc == 0 && !is_outdated(&copying)) {
-        rc = copy_users(&copying, carried);
+    if (rc == -ENOKEY) {
+        rc = (flags & CARRY_IS_TRUSTED) != 0 || has_copies(&copying)
+                 ? follow(&copying, carried, NULL, false)
+                 : 0;
+    } else if (rc == 0) {
+        rc = s3_master_prepare(call, &copying.masters.ours, msg);
+        rc = rc != 0 ? rc
+                     : follow(&copying, carried, &copying.masters,
+                              (flags & CARRY_ONLY_REVOKES) == 0);
     }
     arena_close(&copying.arena);
     explicit_bzero(&copying, sizeof copying);

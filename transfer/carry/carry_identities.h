@@ -13,16 +13,28 @@
 Gabion__CarriedIdentities *carry_identities_read(const struct cluster_map *map,
                                                  struct arena *arena);
 
-/* Add, update and remove the copies of the sender's users, and remove the users
- * whose copies the sender has removed. Call it before carry_users_apply(),
- * because a removal drops the aliases of the user's name. A user that cannot
- * be copied gets a warning. `call->map` must be a reference of the caller's
- * own, and may be replaced. A stream that `is_intermediate` gets no warning of
- * a missing secret, because the last one of its chain has all users again.
+/* Whether $GABION_S3_SECRETS names a file, and whether that has the secret of
+ * the cluster that has sent `carried`. */
+bool carry_identities_has_secrets(void);
+bool carry_identities_has_secret(const Gabion__Carried *carried);
+
+/* A stream gets no warning of a missing secret, because the last one of its
+ * chain will. */
+#define CARRY_IS_QUIET 1u
+/* Revocations need no secret, because the operator has chosen the sender. */
+#define CARRY_IS_TRUSTED   2u
+#define CARRY_ONLY_REVOKES 4u
+
+/* Repeat the sender's revocations, and add and update the copies of its users.
+ * Without its secret no user is copied, and its revocations count only if it is
+ * trusted or has brought users before. Call this before carry_users_apply(),
+ * because a removal drops the aliases of the user's name. A user that cannot be
+ * copied gets a warning. `call->map` must be a reference of the caller's own,
+ * and may be replaced.
  *
  * Errors, described in `msg`: -EINVAL the file of secrets is invalid; those of
  * text_file_read(), s3_master_prepare() and to_planner() */
 MUST_CHECK int carry_identities_apply(struct tree_call *call,
                                       const Gabion__Carried *carried,
-                                      bool is_intermediate,
+                                      unsigned flags,
                                       struct errmsg *msg);

@@ -4,6 +4,7 @@
 
 #include "cli/admin/map_change.h"
 #include "cluster/map/cluster_aliases.h"
+#include "cluster/map/cluster_revoked.h"
 
 static void add(struct arena *arena,
                 Gabion__Carried *carried,
@@ -48,24 +49,31 @@ static bool changes_map(const struct cluster_map *map,
     return cluster_aliases_find(map, user->id) != NULL
                ? user->name[0] == '\0'
                : user->name[0] != '\0' &&
-                     cluster_map_client(map, user->id) == NULL;
+                     cluster_map_client(map, user->id) == NULL &&
+                     !cluster_revoked_has_user(map->removed_copies, user->id);
 }
 
 int carry_users_apply(const struct tree_call *call,
                       const Gabion__Carried *carried,
+                      const Gabion__Carried *later,
                       struct errmsg *msg)
 {
+    size_t n = carried->n_user + (later != NULL ? later->n_user : 0);
+    struct arena arena = { 0 };
+    Gabion__UserAlias **users = ARENA_NEW(&arena, Gabion__UserAlias *, n + 1);
     bool has_change = false;
-    int rc;
+    int rc = 0;
 
-    for (size_t i = 0; i < carried->n_user; i++) {
-        has_change |= changes_map(call->map, carried->user[i]);
+    for (size_t i = 0; i < n; i++) {
+        users[i] = i < carried->n_user ? carried->user[i]
+                                       : later->user[i - carried->n_user];
+        has_change |= changes_map(call->map, users[i]);
     }
-    if (!has_change) {
-        return 0;
+    if (has_change) {
+        rc = CALL_CHANGE_CLIENT(TO_PLANNER(call->rpc, call->map, msg), NULL,
+                                .alias = users, .n_alias = n);
     }
-    rc = CALL_CHANGE_CLIENT(TO_PLANNER(call->rpc, call->map, msg), NULL,
-                            .alias = carried->user, .n_alias = carried->n_user);
+    arena_close(&arena);
     if (rc == -EUSERS) {
         (void)fprintf(stderr,
                       "gabion: warning: the owners of new S3 objects stay "

@@ -11,8 +11,10 @@ void carry_users_read(const struct cluster_map *map,
                       struct arena *arena,
                       Gabion__Carried *carried);
 
-/* Store them in the cluster of `call`. This creates no user.
+/* Store them in the cluster of `call`, and in the same step those of a `later`
+ * stream, which may be NULL. This creates no user.
  * Errors, described in `msg`: those of to_planner() */
 MUST_CHECK int carry_users_apply(const struct tree_call *call,
                                  const Gabion__Carried *carried,
+                                 const Gabion__Carried *later,
                                  struct errmsg *msg);

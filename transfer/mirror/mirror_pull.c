@@ -14,9 +14,16 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/thread/lock_guard.h"
+#include "common/tls/certificate.h"
+#include "common/tls/identity.h"
 
+#include "client/api/fs_whole.h"
 #include "client/bulk/bulk.h"
+#include "transfer/carry/carry_access.h"
+#include "transfer/carry/carry_identities.h"
+#include "transfer/carry/carry_users.h"
 #include "transfer/receive/receive_lost.h"
 #include "transfer/send/send.h"
 #include "transfer/stream/stream_file.h"
@@ -324,6 +331,75 @@ int mirror_pull_discard(const struct mirror_pull *pull, struct errmsg *msg)
     return receive_abort(&config, &unused, msg);
 }
 
+/* 0: the site has no TLS, or its identity cannot be read. */
+static uint64_t find_authority(const struct site *site)
+{
+    struct identity *identity;
+    struct errmsg unused;
+    uint64_t authority = 0;
+
+    if (site->address.identity != NULL &&
+        identity_load(site->address.identity, &identity, &unused) == 0) {
+        authority = certificate_authority_id(identity_certificate(identity));
+        identity_unref(identity);
+    }
+    return authority;
+}
+
+/* Sites with one authority admit each other's identities. They are compared
+ * here, because a stream could name any authority. */
+static int revoke_identities(const struct mirror_pull *pull,
+                             const struct cluster_map *source,
+                             const struct carry_access_target *target,
+                             Gabion__Carried *carried,
+                             struct arena *arena)
+{
+    uint64_t authority = find_authority(pull->source);
+
+    if (authority == 0 || authority != find_authority(pull->target)) {
+        return 0;
+    }
+    carried->access = carry_access_read(source, authority, arena);
+    carried->access->n_client = 0;
+    return carry_access_apply(target, carried);
+}
+
+/* A failure does not hold up the files. The next transfer tries again. */
+static void repeat_revocations(const struct mirror_pull *pull)
+{
+    struct cluster_map *source = fs_whole_map(pull->source->client);
+    struct tree_call call = { .rpc = pull->target->cluster.rpc,
+                              .map = fs_whole_map(pull->target->client) };
+    Gabion__Carried carried = GABION__CARRIED__INIT;
+    struct arena arena = { 0 };
+    struct errmsg why = { "" };
+    int rc = 0;
+
+    carry_users_read(source, &arena, &carried);
+    if (source->id != call.map->id &&
+        call.map->feature_level >= FEATURE_LEVEL_REVOCATION) {
+        rc = revoke_identities(
+            pull, source,
+            &(struct carry_access_target){ call.rpc, call.map, &why }, &carried,
+            &arena);
+    }
+    if (rc == 0 && source->removed_copies != NULL) {
+        carried.identities = carry_identities_read(source, &arena);
+        rc = carry_identities_apply(
+            &call, &carried,
+            CARRY_IS_QUIET | CARRY_IS_TRUSTED | CARRY_ONLY_REVOKES, &why);
+    }
+    if (rc != 0) {
+        (void)fprintf(stderr,
+                      "gabion: warning: cannot repeat the revocations of the "
+                      "source: %s\n",
+                      why.text);
+    }
+    arena_close(&arena);
+    cluster_map_unref(call.map);
+    cluster_map_unref(source);
+}
+
 int mirror_pull_run(struct mirror_pull *pull,
                     struct receive_totals *ret_totals,
                     struct errmsg *msg)
@@ -353,6 +429,7 @@ int mirror_pull_run(struct mirror_pull *pull,
 
     *ret_totals = (struct receive_totals){ 0 };
     if (rc == 0) {
+        repeat_revocations(pull);
         rc = choose_base(pull, &transfer.token);
     }
     transfer.receiving.keeps_locks =

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "cluster/snapshot/snapshot_client.h"
+#include "proto/carried.pb-c.h"
 
 #include "client/api/fs.h"
 #include "transfer/stream/meter.h"
@@ -34,6 +35,8 @@ struct receive_config {
     /* Another stream follows, so only the losses of this one are reported. */
     bool is_intermediate;
     const char *goal; /* the last snapshot of a chain of backups, or NULL */
+    /* The root of a later backup, whose users replace the stream's, or NULL. */
+    const Gabion__Carried *users;
     struct progress *progress; /* may be NULL */
     FILE *problems;            /* as in struct apply_config */
     /* Called once no other receiver is at work, before any change. Its error

@@ -27,6 +27,18 @@ bool receive_copies_locks(const struct receive_config *config)
            bulk_has_level(config->client, FEATURE_LEVEL_CARRYING);
 }
 
+static int apply_users(const struct receive_config *config,
+                       struct tree_call *call,
+                       const Gabion__Carried *carried,
+                       struct errmsg *msg)
+{
+    int rc = carry_identities_apply(
+        call, config->users != NULL ? config->users : carried,
+        config->is_intermediate ? CARRY_IS_QUIET : 0, msg);
+
+    return rc != 0 ? rc : carry_users_apply(call, carried, config->users, msg);
+}
+
 int receive_root_carried(const struct receiver *receiver,
                          const struct stream_inode *root)
 {
@@ -56,9 +68,7 @@ int receive_root_carried(const struct receiver *receiver,
             "level %u: they follow once this cluster is upgraded\n",
             FEATURE_LEVEL_CARRYING);
     } else if (rc == 0) {
-        rc = carry_identities_apply(&call, carried, config->is_intermediate,
-                                    &why);
-        rc = rc != 0 ? rc : carry_users_apply(&call, carried, &why);
+        rc = apply_users(config, &call, carried, &why);
     }
     if (rc != 0) {
         errmsg_set(receiver->msg,

@@ -200,6 +200,13 @@ static int set_expiry(struct user_edit *edit,
                             "2027-06-30 or 2027-06-30T12:00:00Z",
                             value->text);
     }
+    if (key->is_rotated &&
+        (expires_ms == 0 || expires_ms / MS_PER_S > key->expires_s)) {
+        return s3_file_fail(edit->file, value->line,
+                            "the key '%s' has been rotated, so it cannot last "
+                            "longer: delete it from the file",
+                            section->name);
+    }
     if (key->expires_s != expires_ms / MS_PER_S) {
         key->expires_s = expires_ms / MS_PER_S;
         text_printf(edit->changes, "key %s: set expires = %s\n", section->name,
@@ -256,6 +263,13 @@ static int edit_key(struct user_edit *edit, const struct s3_section *section)
     if (key == NULL ||
         (pair.secret != NULL &&
          !s3_identity_key_has_pair(&edit->apply->master, key, pair))) {
+        if (s3_identity_is_revoked(edit->apply->call.map->removed_copies,
+                                   &edit->apply->master, pair)) {
+            return s3_file_fail(edit->file, section->line,
+                                "the key '%s' has been revoked: delete it from "
+                                "the file, or give it another secret key",
+                                pair.id);
+        }
         rc = put_pair(edit, pair, &key);
     }
     rc = rc != 0 ? rc : set_expiry(edit, section, key);
