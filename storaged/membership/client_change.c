@@ -6,6 +6,7 @@
 
 #include "cluster/map/cluster_aliases.h"
 #include "cluster/map/cluster_reuse.h"
+#include "cluster/map/cluster_revoked.h"
 #include "cluster/map/cluster_s3.h"
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
@@ -188,7 +189,8 @@ static int remove_client(Gabion__ClusterMap *map, const char *name)
     if (found == NULL) {
         return -ENOENT;
     }
-    if (cluster_s3_track_copy(map, found, NULL) != 0) {
+    if (cluster_revoked_track(map, found, NULL) != 0 ||
+        cluster_s3_track_copy(map, found, NULL) != 0) {
         return -ENOMEM;
     }
     found->removed = true;
@@ -329,6 +331,7 @@ static int set_s3_user(Gabion__ClusterMap *map,
         return -EBUSY;
     }
     rc = user != NULL ? check_s3_user(map, client, user) : 0;
+    rc = rc != 0 ? rc : cluster_revoked_track(map, client, request->s3);
     rc = rc != 0 ? rc : cluster_s3_track_copy(map, client, user);
     if (rc != 0) {
         return rc;
@@ -407,7 +410,9 @@ static int change(Gabion__ClusterMap *map,
         return change_aliases(map, request);
     }
     if (request->s3 != NULL) {
-        return set_s3_user(map, request);
+        return request->s3->revoked != NULL
+                   ? cluster_revoked_merge(map, request->s3->revoked)
+                   : set_s3_user(map, request);
     }
     if (request->limits != NULL) {
         return set_limits(map, request);
@@ -449,6 +454,8 @@ int client_change_apply(Gabion__ClusterMap *map,
                    "the access key of %s was changed concurrently, or this "
                    "command is too old for its policy and keys",
                    request->name);
+    } else if (rc == -EKEYREVOKED) {
+        errmsg_set(msg, "a new key of %s has been revoked", request->name);
     } else if (rc == -E2BIG) {
         errmsg_set(msg,
                    "the policies, keys and key sets of all S3 users would "

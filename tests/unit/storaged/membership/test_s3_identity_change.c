@@ -5,6 +5,7 @@
 
 #include <check.h>
 
+#include "cluster/map/cluster_revoked.h"
 #include "cluster/map/cluster_s3.h"
 #include "common/feature.h"
 #include "proto/wire.h"
@@ -182,6 +183,59 @@ START_TEST(the_latest_removed_copies_are_remembered_until_they_return)
 }
 END_TEST
 
+START_TEST(a_key_that_is_not_only_dropped_by_a_stream_stays_revoked)
+{
+    bool is_copying = _i != 0;
+    struct change change;
+
+    map->feature_level = FEATURE_LEVEL_REVOKED_KEYS;
+    make_change(1, &change);
+    ck_assert_int_eq(apply(&change), 0);
+    change.s3.previous_key = change.ids[0];
+    change.s3.previous_revision = change.identity.revision++;
+    change.s3.is_copying = is_copying;
+    change.identity.n_key = 1;
+    ck_assert_int_eq(apply(&change), 0);
+    change.s3.previous_revision = change.identity.revision++;
+    change.identity.n_key = 2;
+    ck_assert_int_eq(apply(&change), is_copying ? 0 : -EKEYREVOKED);
+}
+END_TEST
+
+START_TEST(a_full_list_takes_own_revocations_but_no_foreign_ones)
+{
+    Gabion__RemovedCopies foreign = GABION__REMOVED_COPIES__INIT;
+    struct change merge, change;
+    char first[ACCESS_KEY_ID_SIZE];
+    int rc = 0;
+
+    map->feature_level = FEATURE_LEVEL_REVOKED_KEYS;
+    for (unsigned i = 0; i <= CLUSTER_REVOKED_MAX / 2; i++) {
+        ck_assert_int_eq(rc, 0);
+        make_change(1000 + i, &merge);
+        foreign.key = merge.key_list;
+        foreign.n_key = 2;
+        merge.s3.revoked = &foreign;
+        rc = apply(&merge);
+    }
+    ck_assert_int_eq(rc, -EALREADY);
+    (void)snprintf(first, sizeof first, "GAB%017u", 2000u);
+    ck_assert_ptr_nonnull(cluster_revoked_find_key(map->removed_copies, first));
+    make_change(1, &change);
+    ck_assert_int_eq(apply(&change), 0);
+    change.request.s3 = NULL;
+    change.request.id = 0;
+    ck_assert_int_eq(apply(&change), 0);
+    ck_assert_uint_eq(map->removed_copies->n_key, CLUSTER_REVOKED_MAX);
+    ck_assert_ptr_null(cluster_revoked_find_key(map->removed_copies, first));
+    ck_assert_ptr_nonnull(
+        cluster_revoked_find_key(map->removed_copies, change.ids[1]));
+    ck_assert(cluster_revoked_has_user(map->removed_copies, 1));
+    merge.keys[0].sealed_secret = wire_text("short");
+    ck_assert_int_eq(apply(&merge), -EINVAL);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("s3_identity_change");
@@ -195,6 +249,10 @@ int main(void)
     tcase_add_test(tcase, all_identities_together_have_a_limit);
     tcase_add_test(tcase,
                    the_latest_removed_copies_are_remembered_until_they_return);
+    tcase_add_loop_test(
+        tcase, a_key_that_is_not_only_dropped_by_a_stream_stays_revoked, 0, 2);
+    tcase_add_test(tcase,
+                   a_full_list_takes_own_revocations_but_no_foreign_ones);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
