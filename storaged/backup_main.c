@@ -240,6 +240,7 @@ static int run(const char *config, struct restore *restore)
     struct daemon_options options;
     struct cluster_map *map = NULL;
     struct errmsg msg = { "" };
+    struct errmsg map_source = { "" };
     int64_t taken_ns = 0;
     char taken[32];
     int rc = daemon_options_read(config, &options, &msg);
@@ -248,7 +249,9 @@ static int run(const char *config, struct restore *restore)
         rc = cluster_map_load(options.cluster, &map, &msg);
     }
     if (rc == 0) {
+        restore->map_source = &map_source;
         rc = offline_restore(&options, map, restore, &taken_ns, &msg);
+        restore->map_source = NULL;
     }
     cluster_map_unref(map);
     daemon_options_clear(&options);
@@ -257,6 +260,9 @@ static int run(const char *config, struct restore *restore)
                     msg.text[0] != '\0' ? msg.text : err_text(rc));
     }
     print_time(taken_ns, taken);
+    (void)printf("clients, S3 users and revocations are from %s: repeat any "
+                 "later changes of them\n",
+                 map_source.text);
     (void)printf("restored the metadata as of %s: now start all nodes\n",
                  taken);
     return EXIT_DONE;

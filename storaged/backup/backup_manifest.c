@@ -1,11 +1,16 @@
 #include "storaged/backup/backup_manifest.h"
 
+#include <dirent.h>
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/checksum.h"
@@ -105,4 +110,62 @@ int backup_manifest_load(const char *dir,
     }
     *ret_list = (Gabion__Backup *)message;
     return 0;
+}
+
+/* The manifest of a backup that belongs to `owner`, or NULL. */
+static Gabion__Backup *load_owned(const char *dir, uid_t owner)
+{
+    Gabion__Backup *list = NULL;
+    struct errmsg unused;
+    struct stat status;
+
+    return lstat(dir, &status) == 0 && S_ISDIR(status.st_mode) &&
+                   status.st_uid == owner &&
+                   backup_manifest_load(dir, &list, &unused) == 0
+               ? list
+               : NULL;
+}
+
+char *backup_manifest_find_later(const char *dir,
+                                 const Gabion__Backup *list,
+                                 int64_t before_ns,
+                                 Gabion__Backup **ret_later)
+{
+    char real[PATH_MAX], path[PATH_MAX + NAME_MAX + 1];
+    int64_t newest_ns = list->taken_ns;
+    const struct dirent *entry;
+    const char *parent;
+    char *found = NULL;
+    struct stat own;
+    DIR *siblings;
+
+    *ret_later = NULL;
+    if (realpath(dir, real) == NULL || stat(real, &own) != 0) {
+        return NULL;
+    }
+    parent = dirname(real); /* NOLINT: glibc's is thread-safe */
+    siblings = opendir(parent);
+    if (siblings == NULL) {
+        return NULL;
+    }
+    while ((entry = readdir(siblings)) != NULL) { /* NOLINT: a private stream */
+        Gabion__Backup *other;
+        char *copy;
+
+        (void)snprintf(path, sizeof path, "%s/%s", parent, entry->d_name);
+        other = load_owned(path, own.st_uid);
+        if (other == NULL || other->cluster != list->cluster ||
+            other->taken_ns <= newest_ns || other->taken_ns >= before_ns ||
+            (copy = strdup(path)) == NULL) {
+            gabion__backup__free_unpacked(other, NULL);
+            continue;
+        }
+        free(found);
+        gabion__backup__free_unpacked(*ret_later, NULL);
+        found = copy;
+        *ret_later = other;
+        newest_ns = other->taken_ns;
+    }
+    (void)closedir(siblings);
+    return found;
 }

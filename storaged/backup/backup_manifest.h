@@ -33,3 +33,12 @@ MUST_CHECK int backup_manifest_save(const char *dir,
 MUST_CHECK int backup_manifest_load(const char *dir,
                                     Gabion__Backup **ret_list,
                                     struct errmsg *msg);
+
+/* Find the newest backup beside `dir` that is later than its `list`, and from
+ * before `before_ns`. It has the same cluster and the same owner, so no other
+ * user can plant it. Returns its path and sets `*ret_later`, both of which the
+ * caller frees, or returns NULL. */
+char *backup_manifest_find_later(const char *dir,
+                                 const Gabion__Backup *list,
+                                 int64_t before_ns,
+                                 Gabion__Backup **ret_later);

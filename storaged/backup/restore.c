@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "storaged/backup/backup_manifest.h"
 #include "storaged/block/index_place.h"
@@ -326,26 +327,110 @@ static void take_slots(Gabion__ClusterMap *map, Gabion__ClusterMap *other)
     }
 }
 
-/* Shard 0 has the map as of the backup. This node's saved map is preferred if
- * it is newer, because it includes later changes of nodes and clients. Its
- * shards and slots go back to those that the backup's databases have. */
+/* Read the map of another backup, from a temporary copy of its shard 0. Returns
+ * NULL if that is damaged. */
+static Gabion__ClusterMap *read_other_map(const struct work *work,
+                                          const char *dir,
+                                          const Gabion__BackupShard *entry)
+{
+    const struct meta_shard_id id = { 0, entry->first_slot, entry->last_slot };
+    char *from = backup_manifest_shard_path(dir, 0);
+    Gabion__ClusterMap *map = NULL;
+    struct meta_db *db = NULL;
+    struct errmsg unused = { "" };
+    uint32_t checksum = 0;
+    uint64_t size = 0;
+    char to[PATH_MAX];
+
+    (void)snprintf(to, sizeof to, "%s/later.db", work->dir);
+    if (from == NULL || file_copy_database(from, to) != 0 ||
+        backup_manifest_checksum(to, &size, &checksum) != 0 ||
+        size != entry->size || checksum != entry->checksum ||
+        page_convert_shard_copy(to) != 0 ||
+        meta_db_open(to, work->restore->cluster, &id, &db, &unused) != 0 ||
+        read_map(db, &map) != 0) {
+        map = NULL;
+    }
+    meta_db_close(db);
+    file_copy_remove(to);
+    free(from);
+    return map;
+}
+
+/* Keep `other`, which may be NULL, in `*newest` if it supersedes that and the
+ * backup's map. Otherwise free it. */
+static bool offer(const struct work *work,
+                  Gabion__ClusterMap *other,
+                  Gabion__ClusterMap **newest)
+{
+    const Gabion__ClusterMap *best = *newest != NULL ? *newest : work->map;
+    bool is_better = other != NULL && other->id == best->id &&
+                     other->version >= best->version &&
+                     other->n_shard >= work->map->n_shard;
+
+    gabion__cluster_map__free_unpacked(is_better ? *newest : other, NULL);
+    *newest = is_better ? other : *newest;
+    return is_better;
+}
+
+static void note_backup(const struct work *work,
+                        const char *dir,
+                        const Gabion__Backup *list)
+{
+    errmsg_set(work->restore->map_source, "the backup of %s in %s",
+               snapshot_time_text(list->taken_ns / 1000000).text, dir);
+}
+
+/* The newest map of a later backup or of this node, or NULL. */
+static Gabion__ClusterMap *find_newer_map(const struct work *work)
+{
+    const struct restore *restore = work->restore;
+    Gabion__ClusterMap *newest = NULL;
+    int64_t before_ns = INT64_MAX;
+    Gabion__Backup *later;
+    char path[PATH_MAX];
+    struct stat status;
+    char *dir;
+
+    note_backup(work, restore->backup, work->list);
+    while (newest == NULL &&
+           (dir = backup_manifest_find_later(restore->backup, work->list,
+                                             before_ns, &later)) != NULL) {
+        if (offer(work, read_other_map(work, dir, later->shard[0]), &newest)) {
+            note_backup(work, dir, later);
+        }
+        before_ns = later->taken_ns;
+        gabion__backup__free_unpacked(later, NULL);
+        free(dir);
+    }
+    (void)snprintf(path, sizeof path, "%s/map", restore->data);
+    if (stat(path, &status) == 0 &&
+        offer(work, load_state(work, "map", &gabion__cluster_map__descriptor),
+              &newest)) {
+        errmsg_set(restore->map_source,
+                   "this node's cluster map, which last changed at %s",
+                   snapshot_time_text((int64_t)status.st_mtime * 1000).text);
+    }
+    return newest;
+}
+
+/* Shard 0 has the map as of the backup. A newer one is preferred, because it
+ * includes later revocations and changes of nodes and clients. Its shards and
+ * slots go back to those that the backup's databases have. */
 static int make_map(struct work *work, struct meta_db *db)
 {
-    Gabion__ClusterMap *saved =
-        load_state(work, "map", &gabion__cluster_map__descriptor);
     int rc = read_map(db, &work->map);
+    Gabion__ClusterMap *newer = rc == 0 ? find_newer_map(work) : NULL;
 
-    if (rc == 0 && saved != NULL && saved->id == work->map->id &&
-        saved->version > work->map->version &&
-        saved->n_shard >= work->map->n_shard) {
+    if (newer != NULL && newer->version > work->map->version) {
         Gabion__ClusterMap *old = work->map;
 
-        take_slots(saved, old);
-        rc = client_numbers_restore(saved, old);
-        work->map = saved;
-        saved = old;
+        take_slots(newer, old);
+        rc = client_numbers_restore(newer, old);
+        work->map = newer;
+        newer = old;
     }
-    gabion__cluster_map__free_unpacked(saved, NULL);
+    gabion__cluster_map__free_unpacked(newer, NULL);
     work->shards.map = work->map;
     if (rc == 0) {
         uint64_t latest = client_numbers_latest_session(work->map);

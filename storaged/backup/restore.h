@@ -4,8 +4,9 @@
  * records this. When all nodes run again, they adopt that map, which then
  * assigns replicas to them. The metadata of the other nodes must be removed too
  * (metadata_lost.h): a shard that still has a majority elsewhere would continue
- * there. The chosen node should have the newest map. Ids are never reused,
- * whichever node is chosen (storaged/meta/db/meta_restore.h). */
+ * there. The map is the newest of that node, the backup, and the later backups
+ * beside it. Ids are never reused, whichever node is chosen
+ * (storaged/meta/db/meta_restore.h). */
 #pragma once
 
 #include <stdint.h>
@@ -22,6 +23,9 @@ struct restore {
     uint64_t incarnation; /* of the data directory */
     /* how long to keep blocks that the backup does not reference */
     int64_t keep_ms;
+    /* Receives the source and the age of the restored cluster map, which has
+     * the revocations. May be NULL. */
+    struct errmsg *map_source;
 };
 
 /* Restore atomically: `data`/meta appears only once it is durable.
