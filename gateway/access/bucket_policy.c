@@ -1,6 +1,8 @@
 #include "gateway/access/bucket_policy.h"
 
 #include <assert.h>
+#include <string.h>
+#include <strings.h>
 
 #include "gateway/access/action.h"
 #include "gateway/access/wildcard.h"
@@ -56,23 +58,81 @@ static bool is_public(const struct policy_statement *statement)
            selects_user(statement, NULL, plain_syntax);
 }
 
-static bool applies(const struct policy_statement *statement,
+/* Whether a text is the name, or an ARN that ends with it or has it as the
+ * account of "root". */
+static bool is_name(const char *text, const char *name)
+{
+    const char *last = strrchr(text, '/');
+    size_t length = strlen(name);
+
+    if (last == NULL && strncmp(text, IAM_ARN, strlen(IAM_ARN)) == 0) {
+        text += strlen(IAM_ARN);
+        return strncasecmp(text, name, length) == 0 && text[length] == ':';
+    }
+    return strcasecmp(last != NULL ? last + 1 : text, name) == 0;
+}
+
+static bool has_user_variable(const char *text)
+{
+    return strcasestr(text, "${aws:user") != NULL;
+}
+
+static bool condition_names(const struct policy_condition *condition,
+                            const char *name,
+                            bool counts_variables)
+{
+    bool is_of_user = query_key_names_user(condition->key);
+
+    for (size_t i = 0; i < condition->n_values; i++) {
+        const char *value = condition->values[i];
+
+        if ((is_of_user && is_name(value, name)) ||
+            (counts_variables && condition->has_variables &&
+             has_user_variable(value))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A namesake has no name in a list by which it would gain. */
+static bool hides_name(const struct bucket_policy *policy,
+                       const struct policy_statement *statement,
+                       const struct policy_list *list)
+{
+    return policy->is_for_namesake && statement->is_allow != list->is_negated;
+}
+
+static bool applies(const struct bucket_policy *policy,
+                    const struct policy_statement *statement,
                     const struct query *query,
                     const char *resource,
                     const struct wildcard_syntax *syntax)
 {
     const struct action *action =
         action_of(query->operation, query->version_id != NULL);
-    bool is_match = selects_user(statement, query->request->user, *syntax) &&
-                    selects_action(statement, action, *syntax) &&
-                    selects(&statement->resources, resource, syntax);
+    const struct user *user = query->request->user;
+    bool is_nameless = hides_name(policy, statement, &statement->principals);
+    struct wildcard_syntax of_resources = *syntax;
+    bool is_match;
 
+    if (hides_name(policy, statement, &statement->resources)) {
+        of_resources.user = NULL;
+    }
+    is_match = selects_user(statement, is_nameless ? NULL : user, *syntax) &&
+               selects_action(statement, action, *syntax) &&
+               selects(&statement->resources, resource, &of_resources);
     for (size_t i = 0;
          i < statement->n_conditions && is_match && *syntax->n_steps_left >= 0;
          i++) {
+        const struct policy_condition *condition = &statement->conditions[i];
+
         is_match =
-            policy_condition_holds(&statement->conditions[i], query,
-                                   statement->is_allow, syntax->n_steps_left);
+            policy->is_for_namesake && user != NULL &&
+                    condition_names(condition, user->name, true)
+                ? !statement->is_allow
+                : policy_condition_holds(condition, query, statement->is_allow,
+                                         syntax->n_steps_left);
     }
     return is_match;
 }
@@ -107,7 +167,7 @@ enum policy_effect bucket_policy_find(
          i++) {
         const struct policy_statement *statement = &policy->statements[i];
 
-        if (applies(statement, query, resource, &syntax) &&
+        if (applies(policy, statement, query, resource, &syntax) &&
             !(query->ignores_public && is_public(statement))) {
             effect = statement->is_allow ? POLICY_ALLOW : POLICY_DENY;
             *ret_statement = statement;
@@ -137,7 +197,8 @@ bool bucket_policy_may_allow(const struct bucket_policy *policy,
         const struct policy_statement *statement = &policy->statements[i];
 
         if (statement->is_allow &&
-            selects_user(statement, user, plain_syntax) &&
+            selects_user(statement, policy->is_for_namesake ? NULL : user,
+                         plain_syntax) &&
             (selects_action(statement, action_of(operation, false),
                             plain_syntax) ||
              selects_action(statement, action_of(operation, true),
@@ -146,6 +207,30 @@ bool bucket_policy_may_allow(const struct bucket_policy *policy,
         }
     }
     return false;
+}
+
+bool bucket_policy_names(const struct bucket_policy *policy,
+                         const char *name,
+                         bool counts_variables)
+{
+    bool is_named = false;
+
+    for (size_t i = 0; i < policy->n_statements && !is_named; i++) {
+        const struct policy_statement *statement = &policy->statements[i];
+
+        for (size_t j = 0; j < statement->principals.n_items; j++) {
+            is_named |= strcmp(statement->principals.items[j], name) == 0;
+        }
+        for (size_t j = 0; j < statement->resources.n_items; j++) {
+            is_named |= counts_variables && policy->has_variables &&
+                        has_user_variable(statement->resources.items[j]);
+        }
+        for (size_t j = 0; j < statement->n_conditions; j++) {
+            is_named |= condition_names(&statement->conditions[j], name,
+                                        counts_variables);
+        }
+    }
+    return is_named;
 }
 
 bool bucket_policy_is_public(const struct bucket_policy *policy)

@@ -45,6 +45,9 @@ struct bucket_policy {
     bool has_variables; /* see gateway/access/wildcard.h */
     struct policy_statement *statements;
     size_t n_statements;
+    /* The policy means an earlier user by the caller's name. Whatever it allows
+     * or spares that name is not the caller's, but what it denies is. */
+    bool is_for_namesake;
 };
 
 enum policy_effect {
@@ -99,6 +102,12 @@ enum policy_effect bucket_policy_find(
 bool bucket_policy_may_allow(const struct bucket_policy *policy,
                              const struct user *user,
                              enum s3_operation operation);
+
+/* Whether a principal or a condition has the name or, if `counts_variables`,
+ * the policy has a variable for the user's name. */
+bool bucket_policy_names(const struct bucket_policy *policy,
+                         const char *name,
+                         bool counts_variables);
 
 /* Whether the policy allows something to everyone, without a condition that
  * names users or small networks. */

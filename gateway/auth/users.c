@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "cluster/map/cluster_aliases.h"
+#include "cluster/map/cluster_revoked.h"
 #include "cluster/map/cluster_s3.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
@@ -128,6 +129,8 @@ static struct user *new_user(struct arena *arena,
 
     user->id = client->id;
     memcpy(user->name, client->name, sizeof user->name);
+    user->has_predecessor =
+        cluster_revoked_has_name(map->removed_copies, client->name);
     user->uid = squash(client, client->s3.uid);
     user->gid = squash(client, client->s3.gid);
     user->path = client->confines.number != 0
