@@ -12,6 +12,7 @@ gateway_sources += files(
   'owner.c',
   'policy_condition.c',
   'policy_handlers.c',
+  'policy_users.c',
   'query.c',
   's3_acl.c',
   'sharing.c',

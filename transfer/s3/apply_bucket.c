@@ -9,6 +9,7 @@
 
 #include "gateway/access/access.h"
 #include "gateway/access/decision.h"
+#include "gateway/access/policy_users.h"
 #include "gateway/access/s3_acl.h"
 #include "gateway/auth/users.h"
 #include "gateway/store/protection.h"
@@ -54,6 +55,28 @@ static void block_by_default(struct s3_request *request, struct bucket *bucket)
     bucket->settings->public_access_block = bits;
 }
 
+/* A policy_users_admits_cb. */
+static bool has_section(const void *file, const char *name)
+{
+    return s3_file_find(file, S3_KIND_USER, name) != NULL;
+}
+
+static void bind_policy(struct s3_request *request,
+                        const struct bucket_edit *edit,
+                        const char *old_text)
+{
+    struct bucket *bucket = request->bucket;
+
+    if (s3_file_get(edit->section, "policy") != NULL &&
+        policy_users_bind(request, bucket, old_text, has_section,
+                          edit->apply->file)) {
+        text_printf(edit->changes,
+                    "bucket %s: apply the policy to the users that were added "
+                    "again\n",
+                    bucket->name);
+    }
+}
+
 /* A bucket_edit_cb, which lists the changes afresh on each attempt. */
 static enum s3_error edit_bucket(struct s3_request *request,
                                  struct bucket *bucket,
@@ -61,6 +84,7 @@ static enum s3_error edit_bucket(struct s3_request *request,
 {
     struct bucket_edit *edit = context;
     const Gabion__S3__Bucket *settings = bucket->settings;
+    const char *old_policy = settings->policy;
     bool was_encrypting = settings->encrypts;
     enum s3_error error = S3_OK;
 
@@ -81,6 +105,7 @@ static enum s3_error edit_bucket(struct s3_request *request,
         s3_file_get(edit->section, "public_access_block") == NULL) {
         block_by_default(request, bucket);
     }
+    bind_policy(request, edit, old_policy);
     if (settings->object_lock != NULL &&
         edit->apply->call.map->feature_level < FEATURE_LEVEL_RETENTION) {
         return s3_fail(request, S3_NOT_IMPLEMENTED,
