@@ -4,6 +4,7 @@
 
 #include "gateway/access/action.h"
 #include "gateway/access/owner.h"
+#include "gateway/access/policy_users.h"
 #include "gateway/access/s3_acl.h"
 #include "gateway/auth/users.h"
 
@@ -11,6 +12,7 @@ const struct bucket_policy *decision_policy(struct s3_request *request,
                                             const struct bucket *bucket)
 {
     const char *text = bucket->settings->policy;
+    bool is_namesake;
 
     if (*text == '\0') {
         return NULL;
@@ -18,6 +20,16 @@ const struct bucket_policy *decision_policy(struct s3_request *request,
     if (request->policy == NULL || request->policy->text != text) {
         request->policy =
             bucket_policy_parse_stored(request->arena, text, bucket->name);
+    }
+    is_namesake = policy_users_is_namesake(bucket->settings, request->user);
+    if (request->policy != NULL &&
+        request->policy->is_for_namesake != is_namesake) {
+        struct bucket_policy *copy =
+            ARENA_NEW(request->arena, struct bucket_policy, 1);
+
+        *copy = *request->policy;
+        copy->is_for_namesake = is_namesake;
+        request->policy = copy;
     }
     return request->policy;
 }

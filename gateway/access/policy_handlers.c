@@ -5,6 +5,7 @@
 #include "gateway/access/access.h"
 #include "gateway/access/decision.h"
 #include "gateway/access/handlers.h"
+#include "gateway/access/policy_users.h"
 #include "gateway/access/s3_acl.h"
 #include "gateway/auth/payload.h"
 #include "gateway/protocol/reply.h"
@@ -30,6 +31,7 @@ static enum s3_error set_policy(struct s3_request *request,
     const struct bucket_policy *policy;
 
     bucket->settings->policy = text;
+    (void)policy_users_bind(request, bucket, "", NULL, NULL);
     policy = decision_policy(request, bucket);
     if (policy != NULL && bucket_policy_is_public(policy) &&
         (bucket->settings->public_access_block & BLOCK_PUBLIC_POLICY) != 0) {

@@ -88,6 +88,34 @@ class Apply(FileTestCase):
             self.assertEqual(s3test.gabion("s3", "user", "keys", self.prefix + "web").split(),
                              [self.prefix + "own", self.prefix + "extra"])
 
+    def test_no_revoked_key_returns(self):
+        for i, revocation in enumerate((["rotate"], ["rotate", "--overlap", "1h"], ["remove"],
+                                        ["remove-key", f"{self.prefix}k3"])):
+            text = f"[user @u{i}]\n[key @k{i}]\nuser = @u{i}\nexpires = never\nsecret_key = "
+            self.apply(text + SECRET)
+            s3test.gabion("s3", "user", revocation[0], f"{self.prefix}u{i}", *revocation[1:])
+            status, output = self.attempt(None)
+            self.assertEqual(status, 1, output)
+            self.assertRegex(output, f"the key '@k{i}' has been (revoked|rotated)")
+            self.apply(text + "another-secret")
+            self.assertIn("has been revoked", self.attempt(text + SECRET)[1])
+
+    def test_a_policy_admits_a_namesake_only_if_the_file_has_that_user(self):
+        bucket = '''[user @ann]\n[bucket @shared]\nowner = @ann
+            policy = {"Statement": {"Sid": "%s", "Effect": "Allow", "Principal": {"AWS": "@bob"},
+            "Action": "s3:*", "Resource": "*"}}\n'''
+        name = self.prefix + "bob"
+        self.apply(bucket % "first" + "[user @bob]")
+        s3test.gabion("s3", "user", "remove", name)
+        keys = json.loads(s3test.gabion("s3", "user", "add", name, "--json"))
+        bob = s3test.User(name, keys["access_key"], keys["secret_key"])
+        self.assertEqual(self.apply(bucket % "first"), ["Nothing to change."])
+        self.apply(bucket % "second")
+        self.assertEqual(self.status(bob, "GET", "/@shared"), 403)
+        self.assertEqual(len(self.apply(bucket % "second" + "[user @bob]")), 2)
+        self.assertEqual(self.status(bob, "GET", "/@shared"), 200)
+        self.assertEqual(self.apply(None), ["Nothing to change."])
+
     def test_the_file_is_read_as_editors_save_it(self):
         text = self.example()
         self.apply(text)

@@ -55,6 +55,34 @@ class Policies(Case):
                                  CopySource=f"{self.bucket}/b/1"), DENIED)
         self.assertEqual(self.buckets_of(user), [])
 
+    def test_a_bucket_policy_gives_nothing_to_a_later_user_of_a_name(self):
+        name, at = s3test.unique("user"), f"{self.bucket}/{{}}/*".format
+        arn = f"arn:aws:iam::{name}:user/{name}"
+        get = "s3:GetObject"
+        text = policy(
+            allow(get, at("a"), Principal={"AWS": name}),
+            allow(get, at("b"), Principal="*", Condition={"ArnEquals": {"aws:PrincipalArn": arn}}),
+            allow(get, at("${aws:username}"), at("c"), at("d"), Principal="*"),
+            deny(get, at("c"), NotPrincipal={"AWS": name}))
+        folders = {"a", "b", "c", "d", name}
+        for folder in folders:
+            self.put(f"{folder}/1", b"")
+
+        def readable(key):
+            s3 = connect(key)
+            return {folder for folder in folders
+                    if outcome(s3.get_object, Bucket=self.bucket, Key=f"{folder}/1") == "OK"}
+
+        # The first policy precedes its user, and so has no binding, like one of release 0.6.0.
+        self.s3.put_bucket_policy(Bucket=self.bucket, Policy=text)
+        self.assertEqual(readable(key_command("add", name)), folders)
+        for _ in "unbound", "bound":
+            user_command("remove", name)
+            namesake = key_command("add", name)
+            self.assertEqual(readable(namesake), {"d"})
+            self.s3.put_bucket_policy(Bucket=self.bucket, Policy=text)
+            self.assertEqual(readable(namesake), folders)
+
     def test_a_policy_replaces_an_owners_rights_until_it_is_removed(self):
         user, name = s3test.new_user(), s3test.unique("own")
         s3 = connect(user)
