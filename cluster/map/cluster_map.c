@@ -91,7 +91,9 @@ static int decode_confines(const Gabion__Confines *from,
                                        .root = from->root,
                                        .above = cluster_reuse_above(from),
                                        .is_read_only = from->read_only,
-                                       .squash = from->squash };
+                                       .squash = from->squash,
+                                       .owner_uid = from->owner_uid,
+                                       .owner_gid = from->owner_gid };
     map->has_confined = true;
     map->first_sessions[from->number] = from->first_session;
     map->realm_parent[from->number] = (uint16_t)ret_confines->above;
@@ -380,6 +382,8 @@ static Gabion__Confines *encode_confines(
     cluster_reuse_set_above(message, confines->above);
     message->read_only = confines->is_read_only;
     message->squash = confines->squash;
+    message->owner_uid = confines->owner_uid;
+    message->owner_gid = confines->owner_gid;
     return message;
 }
 

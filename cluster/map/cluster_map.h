@@ -83,6 +83,8 @@ struct cluster_restrictions {
     uint32_t above;
     bool is_read_only;
     Gabion__Squash squash;
+    uint32_t owner_uid; /* 0: none */
+    uint32_t owner_gid;
 };
 
 /* Per-second rate limits of a client's mounts; see ClientLimits in
