@@ -10,11 +10,6 @@ bool fs_confined_applies(const struct client *client)
     return session_number_client(session_writer(client->session)) != 0;
 }
 
-uint32_t fs_confined_bits(const struct client *client, uint32_t type)
-{
-    return fs_confined_applies(client) ? root_only_bits(type) : 0;
-}
-
 int fs_confined_check(struct client *client, uint64_t ino)
 {
     Gabion__Attr attr;

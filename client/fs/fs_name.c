@@ -214,7 +214,6 @@ static int create_inode(const struct fs_caller *caller,
     removal_series_end(&client->removals, caller->pid);
     inode_name_set(*ret_inode, body->parent, name);
     body->name = wire_text(name);
-    body->mode &= ~fs_confined_bits(client, body->mode);
     body->umask = caller->umask & 0777u;
     body->uid = caller->uid;
     body->gid = caller->gid;

@@ -1,4 +1,5 @@
 /* Removes set-ID bits and capabilities from a file that is being changed. */
+#include "cluster/meta/root_only.h"
 #include "proto/wire.h"
 
 #include "client/fs/fs_confined.h"
@@ -80,8 +81,9 @@ int fs_drop_privileges(const struct fs_caller *caller,
     struct client *client = caller->client;
     Gabion__Attr attr = GABION__ATTR__INIT;
     int rc = get_privileges(client, inode, setid, &attr);
-    uint32_t mode = setid || fs_confined_applies(client) ? attr.mode : 0;
-    uint32_t bits = mode & (S_ISUID | fs_confined_bits(client, mode));
+    bool is_confined = fs_confined_applies(client);
+    uint32_t mode = setid || is_confined ? attr.mode : 0;
+    uint32_t bits = mode & (S_ISUID | (is_confined ? root_only_bits(mode) : 0));
 
     if (rc != 0) {
         return rc;

@@ -248,9 +248,6 @@ static int set_metadata(const struct fs_caller *caller,
     body.ino = inode_number(inode);
     fill_body(set, op.now_ns, &body);
     assert(body.valid != 0);
-    if (inode_info(inode).mode != 0) { /* otherwise the shard decides */
-        body.mode &= ~fs_confined_bits(client, inode_info(inode).mode);
-    }
     if (!client->config.sync_data && buffer_change(inode, &body, op.now_ns)) {
         return fs_attr_get(client, inode, ret_attr);
     }

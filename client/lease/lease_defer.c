@@ -169,8 +169,7 @@ static int enqueue(struct leases *leases,
     return 0;
 }
 
-/* Whether the shard removes set-ID bits that the cached mode would keep. A
- * SetAttr is deferred without them already. */
+/* Whether the shard may remove set-ID bits that the cached mode would keep. */
 static bool loses_bits(const struct leases *leases,
                        const Gabion__Op *op,
                        uint64_t ino)
@@ -181,6 +180,13 @@ static bool loses_bits(const struct leases *leases,
         return false;
     }
     mode = inode_info_of(leases->config.inodes, ino).mode;
+    if (op->body_case == GABION__OP__BODY_SET_ATTR) {
+        return (op->set_attr->valid & SET_ATTR_MODE) != 0 &&
+               (op->set_attr->mode & root_only_bits(mode)) != 0;
+    }
+    if (op->body_case == GABION__OP__BODY_CREATE) {
+        return (op->create->mode & root_only_bits(op->create->mode)) != 0;
+    }
     return (mode & root_only_bits(mode)) != 0 &&
            (op->body_case == GABION__OP__BODY_LINK ||
             op->body_case == GABION__OP__BODY_RENAME ||

@@ -1,5 +1,6 @@
-/* What a confined client may not create: set-ID files, device nodes and file
- * capabilities. Another mount of the filesystem might honour them. */
+/* What a confined client may not create: device nodes, file capabilities, and
+ * files that are set-ID to an id that it was not given. Another mount of the
+ * filesystem might honour them. */
 #pragma once
 
 #include <stdint.h>

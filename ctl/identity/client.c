@@ -110,6 +110,8 @@ static int register_client(struct rpc_client *rpc,
     confines.above = ino_realm(place->parent);
     confines.read_only = client->is_read_only;
     confines.squash = client->squash;
+    confines.owner_uid = client->has_owner ? client->uid : 0;
+    confines.owner_gid = client->has_owner ? client->gid : 0;
     rc = client_change(rpc, map, *role,
                        client_is_confined(client) ? &confines : NULL, msg);
     if (rc != 0 || place->parent == 0 || place->ino != 0) {

@@ -10,6 +10,7 @@
 #include "cluster/meta/op_table.h"
 #include "cluster/meta/root_only.h"
 #include "cluster/meta/session_number.h"
+#include "common/feature.h"
 #include "common/file_flags.h"
 #include "common/op_flags.h"
 #include "proto/feed.pb-c.h"
@@ -295,6 +296,19 @@ static int check_op(const struct authorizer *authorizer,
     OP_RETURN_CELL(OP_CLIENT_ROWS, CONFINE, -EACCES);
 }
 
+/* Replace what the op claims about the client's rights. A squashed client may
+ * not create set-user-ID files at all. */
+static void state_rights(const struct authorizer *authorizer, Gabion__Op *op)
+{
+    const struct cluster_restrictions *confines = authorizer->confines;
+    bool is_squashed = confines->squash != GABION__SQUASH__SQUASH_NONE;
+    bool has_level = authorizer->map->feature_level >= FEATURE_LEVEL_DORMANCY;
+
+    op->ignores_flags = op->ignores_flags && !is_squashed;
+    op->given_uid = has_level && !is_squashed ? confines->owner_uid : 0;
+    op->given_gid = has_level ? squash(authorizer, confines->owner_gid) : 0;
+}
+
 /* The request is validated first, so that its ops are safe to inspect. */
 static int check_submit(const struct authorizer *authorizer,
                         const Gabion__SubmitRequest *request,
@@ -309,9 +323,7 @@ static int check_submit(const struct authorizer *authorizer,
         const Gabion__Op *op = request->op[i];
         bool is_first = op->body_case == GABION__OP__BODY_OPEN_SESSION;
 
-        if (authorizer->confines->squash != GABION__SQUASH__SQUASH_NONE) {
-            request->op[i]->ignores_flags = false;
-        }
+        state_rights(authorizer, request->op[i]);
         /* Shard 0 assigns the session number, and ignores the request's. */
         rc = is_first && request->shard == 0
                  ? 0

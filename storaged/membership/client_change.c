@@ -169,6 +169,10 @@ static int add_client(Gabion__ClusterMap *map,
     if (clients[map->n_client] == NULL) {
         return -ENOMEM;
     }
+    if (confines != NULL && map->feature_level >= FEATURE_LEVEL_DORMANCY) {
+        clients[map->n_client]->confines->owner_uid = confines->owner_uid;
+        clients[map->n_client]->confines->owner_gid = confines->owner_gid;
+    }
     map->n_client++;
     map->version++;
     return 0;

@@ -605,6 +605,8 @@ static int go_through(struct apply *apply,
         header.now_ns = step->op != 0 ? step->now_ns : prepare->now_ns;
         header.held_open = step->op != 0 ? step->held_open : prepare->held_open;
         header.writer = step->writer;
+        header.given_uid = step->given_uid;
+        header.given_gid = step->given_gid;
         header.is_late = step->n_seen > 0 && is_trial;
         header.seen = step->seen;
         header.n_seen = step->n_seen;

@@ -45,6 +45,13 @@ static int remove_capabilities(const struct apply *apply,
                : meta_xattr_usage(apply->db, inode->ino, &inode->xattr_usage);
 }
 
+/* The set-ID bits for the ids that the client was given. */
+static uint32_t given_bits(const Gabion__Op *op, const struct meta_inode *inode)
+{
+    return (op->given_uid != 0 && inode->uid == op->given_uid ? S_ISUID : 0u) |
+           (op->given_gid != 0 && inode->gid == op->given_gid ? S_ISGID : 0u);
+}
+
 int apply_privileges_strip(const struct apply *apply, struct meta_inode *inode)
 {
     uint32_t mode = inode->mode;
@@ -52,7 +59,7 @@ int apply_privileges_strip(const struct apply *apply, struct meta_inode *inode)
     if (!is_confined(apply)) {
         return 0;
     }
-    inode->mode &= ~root_only_bits(mode);
+    inode->mode &= ~root_only_bits(mode) | given_bits(apply->op, inode);
     if (apply->is_trial) {
         return 0;
     }

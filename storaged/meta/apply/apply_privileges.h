@@ -14,7 +14,8 @@ MUST_CHECK int apply_privileges_check(const struct apply *apply,
                                       const struct meta_inode *inode);
 
 /* Call after such a change, a change of the data, or a rename. It removes the
- * capabilities and, except from a directory, the set-ID bits. The caller writes
- * the inode. Errors: those of SQLite */
+ * capabilities and, except from a directory, the set-ID bits for other ids than
+ * Op.given_uid and given_gid. The caller writes the inode. Errors: those of
+ * SQLite */
 MUST_CHECK int apply_privileges_strip(const struct apply *apply,
                                       struct meta_inode *inode);

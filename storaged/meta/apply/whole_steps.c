@@ -131,6 +131,8 @@ void whole_steps_set_rights(struct whole_steps *steps, const Gabion__Op *op)
     for (size_t i = 0; i < steps->n; i++) {
         steps->steps[i].ignores_flags = op->ignores_flags;
         steps->steps[i].feed_flags = op->feed_flags;
+        steps->steps[i].given_uid = op->given_uid;
+        steps->steps[i].given_gid = op->given_gid;
     }
     if (op->manages_retention && last->kind == TXN_STEP_DROP) {
         last->parent = steps->steps[0].ino;

@@ -449,6 +449,9 @@ void txn_step_inherit(Gabion__TxnStep *step, const Gabion__Op *op)
 {
     step->ignores_flags = op->ignores_flags;
     step->feed_flags = op->feed_flags;
+    step->given_uid = op->given_uid;
+    step->given_gid = op->given_gid;
+    step->entered_policy = op->entered_policy;
     if (op->is_late) {
         step->writer = op->writer;
         step->seen = op->seen;

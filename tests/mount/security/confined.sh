@@ -37,6 +37,31 @@ owners=$(stat -c %u:%g:%a "$mnt"/{srv,srv/users,srv/users/{bob,eve},home/ann/sit
 mount_as bob /srv/users/bob "$ann"
 touch_as 1234 "$ann"
 expect_error "Permission denied" touch_as 1235 "$ann"
+
+# Set-ID bits stay only for the owner that it was given, also if an op crosses shards.
+mkdir "$ann"/{1..4}
+for owner in 1234:50 1234:0 0:50 50:1234; do
+    install -m 6755 -o "${owner%:*}" -g "${owner#*:}" /bin/true "$ann/$owner"
+    for i in {1..4}; do
+        mv "$ann/$owner" "$ann/$i"
+        ln "$ann/$i/$owner" "$ann"
+        rm "$ann/$i/$owner"
+    done
+done
+python3 -c 'import os, sys
+os.chdir(sys.argv[1])
+for i in range(20):  # enough to get a lease
+    os.close(os.open(f"root{i}", os.O_CREAT, 0o4700))
+os.setegid(50)
+os.seteuid(1234)
+os.close(os.open("../made", os.O_CREAT, 0o4700))' "$ann/1"
+for view in "$ann" "$mnt/srv/users/bob"; do
+    modes=$(stat -c %a "$view"/{1234:50,1234:0,0:50,50:1234,made,1/root*} | uniq | xargs)
+    [ "$modes" = "6755 4755 2755 755 4700 700" ] || fail "$view shows the modes $modes"
+done
+chown 1235 "$ann"
+install -m 4755 -o 1235 /bin/true "$ann/taken"
+[ "$(stat -c %a "$mnt/srv/users/bob/taken")" = 755 ] || fail "a client has given itself another id"
 fusermount3 -u "$ann"
 has_no_client() {
     ! pgrep -f "gabion-fusefs .* $1 " >/dev/null

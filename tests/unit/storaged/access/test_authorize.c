@@ -7,6 +7,7 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/meta/session_number.h"
+#include "common/feature.h"
 #include "common/file_flags.h"
 #include "proto/usage.pb-c.h"
 #include "storaged/access/authorize.h"
@@ -480,6 +481,34 @@ START_TEST(squashed_clients_neither_change_nor_ignore_protection)
 }
 END_TEST
 
+START_TEST(the_node_states_the_ids_that_a_client_was_given)
+{
+    static const struct {
+        uint32_t level;
+        Gabion__Squash squash;
+        uint32_t owner, uid, gid;
+    } rows[] = {
+        { FEATURE_LEVEL_DORMANCY, GABION__SQUASH__SQUASH_NONE, 0, 0, 0 },
+        { FEATURE_LEVEL_DORMANCY, GABION__SQUASH__SQUASH_NONE, 7, 7, 7 },
+        { FEATURE_LEVEL_DORMANCY, GABION__SQUASH__SQUASH_ROOT, 7, 0, 7 },
+        { FEATURE_LEVEL_DORMANCY, GABION__SQUASH__SQUASH_ALL, 7, 0, 65534 },
+        { FEATURE_LEVEL_NARROW, GABION__SQUASH__SQUASH_ALL, 7, 0, 0 },
+    };
+
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        map.feature_level = rows[i].level;
+        confines.squash = rows[i].squash;
+        confines.owner_uid = confines.owner_gid = rows[i].owner;
+        valid_op_init(&f, GABION__OP__BODY_SET_ATTR);
+        move_to(A);
+        f.op.given_uid = f.op.given_gid = 99;
+        ck_assert_int_eq(submit(""), 0);
+        ck_assert_uint_eq(f.op.given_uid, rows[i].uid);
+        ck_assert_uint_eq(f.op.given_gid, rows[i].gid);
+    }
+}
+END_TEST
+
 START_TEST(without_a_directory_there_is_nothing_or_all)
 {
     static char everywhere[] = "";
@@ -722,6 +751,7 @@ int main(void)
                         sizeof nodes / sizeof *nodes);
     tcase_add_test(tc, squashed_clients_give_programs_no_capabilities);
     tcase_add_test(tc, squashed_clients_neither_change_nor_ignore_protection);
+    tcase_add_test(tc, the_node_states_the_ids_that_a_client_was_given);
     tcase_add_test(tc, without_a_directory_there_is_nothing_or_all);
     tcase_add_loop_test(tc, whole_files_are_changed_only_below_and_by_writers,
                         GABION__OP__BODY_CREATE_DRAFT,
