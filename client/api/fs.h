@@ -184,7 +184,8 @@ MUST_CHECK int fs_readlink(struct client *client,
                            uint64_t ino,
                            char ret_target[PATH_MAX + 1]);
 
-/* link(2). Errors: -EXDEV the directory is in another realm than the inode */
+/* link(2). Errors: -EXDEV the directory is in another realm than the inode, or
+ * under a separate quota, or it is encrypted and the file is not */
 MUST_CHECK int fs_link(struct client *client,
                        uint64_t ino,
                        uint64_t parent,
@@ -209,7 +210,8 @@ MUST_CHECK int fs_remove(struct client *client,
 
 /* renameat2(2), with its RENAME_* `flags`. A file's data is made durable before
  * the file replaces another. The front end must refuse to move a directory into
- * itself. Errors: -EXDEV the directories are in different realms */
+ * itself. Errors: -EXDEV as in fs_link(), also for any file below a moved
+ * directory */
 MUST_CHECK int fs_rename(const struct fs_caller *caller,
                          uint64_t parent,
                          const char *name,

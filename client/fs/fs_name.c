@@ -484,7 +484,7 @@ static int add_link(struct client *client,
         rc = fs_confined_check(client, ino);
     }
     if (rc == 0) {
-        rc = fs_encryption_check_link(client, ino, parent);
+        rc = fs_encryption_check_link(client, ino, parent, &op.entered_policy);
     }
     if (rc == 0) {
         rc = fs_charge_link(client, ino, parent, &arrival);

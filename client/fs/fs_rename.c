@@ -45,6 +45,7 @@ struct rename {
     uint64_t source;      /* cached inode of the name; 0: unknown */
     uint64_t target;      /* cached inode of the new name; 0: none or unknown */
     bool is_regular;      /* the source; set by find_source() */
+    uint32_t entered_policy; /* as in Op */
 };
 
 static Gabion__Rename encode(const struct rename *rename)
@@ -138,6 +139,7 @@ static int submit_rename(struct client *client,
     assert(flags <= RENAME_EXCHANGE);
     assert(ino_realm(rename->parent) == ino_realm(rename->new_parent));
     body.flags = flags;
+    op.entered_policy = rename->entered_policy;
     rc = flush_before(client, rename, flags);
     if (rc != 0) {
         return rc;
@@ -279,6 +281,7 @@ static int rename_locally(struct client *client,
 {
     struct leases *leases = client->leases;
     Gabion__Rename body = encode(rename);
+    Gabion__Op op = session_op(&body.base);
     int rc = leases_prepare(leases, rename->parent, rename->name);
 
     assert(flags == 0 || flags == RENAME_NOREPLACE);
@@ -299,7 +302,8 @@ static int rename_locally(struct client *client,
         body.ino = rename->source;
         rc = prepare_replace(client, rename, &body);
     }
-    return rc != 0 ? rc : leases_apply(leases, session_op(&body.base), NULL);
+    op.entered_policy = rename->entered_policy;
+    return rc != 0 ? rc : leases_apply(leases, op, NULL);
 }
 
 static int rename_at_shard(struct client *client,
@@ -417,11 +421,15 @@ static int move_name(struct client *client,
     if (ino_realm(rename->parent) != ino_realm(rename->new_parent)) {
         return -EXDEV; /* applications copy, as between filesystems */
     }
-    rc = fs_encryption_check_rename(client, rename->parent, rename->name,
-                                    rename->new_parent);
+    rc = fs_encryption_check_rename(
+        client, (struct fs_name){ rename->parent, rename->name },
+        rename->new_parent, &rename->entered_policy);
     if (rc == 0 && flags == RENAME_EXCHANGE) {
-        rc = fs_encryption_check_rename(client, rename->new_parent,
-                                        rename->new_name, rename->parent);
+        uint32_t other; /* the coordinator finds it out */
+
+        rc = fs_encryption_check_rename(
+            client, (struct fs_name){ rename->new_parent, rename->new_name },
+            rename->parent, &other);
     }
     if (rc != 0) {
         return rc;

@@ -8,6 +8,7 @@ client_sources += files(
   'meta_client.c',
   'meta_reply.c',
   'meta_scatter.c',
+  'plaintext_search.c',
   'sequence_window.c',
   'session.c',
   'session_attach.c',

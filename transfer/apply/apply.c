@@ -309,7 +309,7 @@ static int run_names(struct apply *apply,
     struct op_queue removals = { .client = queue->client,
                                  .failed = apply_leave,
                                  .context = apply };
-    int rc = 0;
+    int rc = apply_encrypt_entering(apply, queue, steps, n);
 
     for (size_t i = 0; rc == 0 && i < n; i++) {
         bool may_stay =

@@ -102,6 +102,14 @@ MUST_CHECK int apply_name(struct apply *apply,
 MUST_CHECK int apply_create_root(struct apply *apply, struct diff_inode *root);
 MUST_CHECK int apply_publish_root(const struct apply *apply);
 
+/* ------------------------------------------------------ apply_encryption.c */
+
+/* Call before apply_name() for these steps. It finishes the queue. */
+MUST_CHECK int apply_encrypt_entering(const struct apply *apply,
+                                      struct op_queue *queue,
+                                      const struct apply_step *steps,
+                                      size_t n);
+
 /* --------------------------------------------------------- apply_volumes.c */
 
 /* Finish a queue that creates `root` in `parent`, in the realm of a removed

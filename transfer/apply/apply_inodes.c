@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "cluster/meta/name_order.h"
+#include "common/object/policy.h"
 
 #include "transfer/apply/apply_impl.h"
 #include "transfer/apply/properties.h"
@@ -13,6 +14,7 @@ struct chunk {
     const struct apply_step *steps; /* borrowed */
     struct inspection goal;
     struct inspection live;
+    struct inspection parents;    /* live; for the root, itself */
     struct inspect_reader reader; /* of the goal */
     struct inspect_reader live_reader;
 };
@@ -30,10 +32,15 @@ static int read_properties(struct chunk *chunk,
     const Gabion__InodeInfo *live = chunk->live.infos[i];
     struct protections merge = apply_protections(
         chunk->apply, inode->ino, is_created(inode) ? NULL : live);
+    const Gabion__InodeInfo *parent = chunk->parents.infos[i];
     int rc = properties_read(&chunk->reader, i, wanted);
 
     merge.is_in_place = true;
     merge.inherited_policy = live->attr->policy;
+    if (parent->error == 0 && inode->has_other_data && S_ISREG(inode->type) &&
+        policy_is_encrypted(parent->attr->policy)) {
+        merge.inherited_policy = parent->attr->policy;
+    }
     if (rc == 0 && (S_ISREG(inode->type) || S_ISDIR(inode->type))) {
         rc = protections_merge(&merge, wanted);
         apply_count_kept(chunk->apply, &merge);
@@ -218,25 +225,36 @@ int apply_inodes(struct apply *apply,
         .steps = steps,
         .goal = { .snapshot = apply->goal->snapshot, .n = n },
         .live = { .n = n },
+        .parents = { .n = n },
         .reader = { .meta = apply->goal->meta, .inspection = &chunk.goal },
         .live_reader = { .meta = apply->goal->meta, .inspection = &chunk.live },
     };
     int rc;
 
     for (size_t i = 0; i < n; i++) {
+        const struct tree_name *name =
+            tree_find(apply->goal, steps[i].inode->ino)->names;
+
         chunk.goal.inos[i] = steps[i].inode->ino;
         chunk.live.inos[i] =
             steps[i].inode->is_new ? steps[i].inode->copy : steps[i].inode->ino;
+        chunk.parents.inos[i] = name != NULL
+                                    ? apply_target(apply, name->parent->ino)
+                                    : chunk.live.inos[i];
     }
     rc = inspect_all(chunk.reader.meta, &chunk.goal);
     if (rc == 0) {
         rc = inspect_all(chunk.reader.meta, &chunk.live);
+    }
+    if (rc == 0) {
+        rc = inspect_all(chunk.reader.meta, &chunk.parents);
     }
     for (size_t i = 0; rc == 0 && i < n; i++) {
         rc = steps[i].inode->is_rebuilt ? 0 : run_step(&chunk, i);
     }
     inspect_reader_close(&chunk.live_reader);
     inspect_reader_close(&chunk.reader);
+    inspect_clear(&chunk.parents);
     inspect_clear(&chunk.live);
     inspect_clear(&chunk.goal);
     return rc;

@@ -2,6 +2,7 @@ transfer_sources += files(
   'apply.c',
   'apply_data.c',
   'apply_drafts.c',
+  'apply_encryption.c',
   'apply_identical.c',
   'apply_inodes.c',
   'apply_leftovers.c',

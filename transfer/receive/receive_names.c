@@ -177,21 +177,80 @@ int receive_encrypt(struct receiver *receiver,
         BULK_SET_POLICY);
 }
 
+/* Whether the directory of a name is encrypted here. `inodes` has the policies
+ * from before the moves, which have encrypted all below what they brought into
+ * such a directory. */
+static bool is_in_encrypted(const struct receiver *receiver,
+                            const struct stream_name *name)
+{
+    for (bool counts = true; name != NULL && name->text[STREAM_GOAL] != NULL;
+         counts = false) {
+        size_t parent = name->parent[STREAM_GOAL];
+
+        if ((counts || !name->stays) &&
+            policy_is_encrypted(receiver->inodes[parent].policy)) {
+            return true;
+        }
+        name = stream_plan_name(receiver->feed.plan, parent, STREAM_GOAL);
+    }
+    return false;
+}
+
+/* Whether the node is about to be written, and must be encrypted before. */
+static bool needs_encryption(struct receiver *receiver, size_t i)
+{
+    const struct stream_plan *plan = receiver->feed.plan;
+    const struct stream_node *node = &plan->nodes[i];
+
+    if (!node->has_contents || receiver->inodes[i].is_lost) {
+        return false;
+    }
+    for (size_t j = 0; S_ISREG(node->type) && j < node->n_names; j++) {
+        if (is_in_encrypted(receiver, &plan->names[node->first_name + j])) {
+            receiver->can_encrypt = true;
+            return true;
+        }
+    }
+    return node->is_encrypted;
+}
+
+struct encryption {
+    struct receiver *receiver; /* borrowed */
+    size_t *nodes;             /* owned */
+};
+
 static int encrypt_chunk(void *context, size_t first, size_t n)
 {
-    struct receiver *receiver = context;
+    const struct encryption *work = context;
+    struct receiver *receiver = work->receiver;
     struct op_queue queue = { .client = receiver->config->client };
     int rc = 0;
 
     for (size_t i = first; rc == 0 && i < first + n; i++) {
-        const struct stream_node *node = &receiver->feed.plan->nodes[i];
-
-        if (node->is_encrypted && node->has_contents &&
-            !receiver->inodes[i].is_lost) {
-            rc = receive_encrypt(receiver, &queue, i);
-        }
+        rc = receive_encrypt(receiver, &queue, work->nodes[i]);
     }
     return op_queue_finish(&queue, rc);
+}
+
+static int encrypt_nodes(struct receiver *receiver)
+{
+    size_t n_nodes = receiver->feed.plan->n_nodes;
+    struct encryption work = { receiver, calloc(n_nodes + 1, sizeof(size_t)) };
+    size_t n = 0;
+    int rc;
+
+    if (work.nodes == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < n_nodes; i++) {
+        if (needs_encryption(receiver, i)) {
+            work.nodes[n++] = i;
+        }
+    }
+    rc = n > 0 ? parallel_for_chunks(PARALLEL_THREADS, n, encrypt_chunk, &work)
+               : 0;
+    free(work.nodes);
+    return rc;
 }
 
 int receive_names(struct receiver *receiver)
@@ -215,8 +274,5 @@ int receive_names(struct receiver *receiver)
         }
     }
     diff_close(&diff);
-    return rc == 0 && receiver->can_encrypt
-               ? parallel_for_chunks(PARALLEL_THREADS, plan->n_nodes,
-                                     encrypt_chunk, receiver)
-               : rc;
+    return rc != 0 ? rc : encrypt_nodes(receiver);
 }

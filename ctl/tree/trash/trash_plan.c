@@ -265,7 +265,7 @@ static int create_like(const struct trash_plan *plan,
         node->attr = *parent;
         return 0;
     }
-    node->attr = (Gabion__Attr){ .mode = S_IFDIR };
+    node->attr = (Gabion__Attr){ .mode = S_IFDIR, .policy = parent->policy };
     return light_client_mkdir(live->client,
                               (struct fs_name){ parent->ino, node->name },
                               ino_realm(parent->ino), &owner, &node->attr.ino);

@@ -35,6 +35,7 @@
 
 #include "cluster/meta/initial_attr.h"
 #include "common/op_flags.h"
+#include "storaged/meta/apply/apply_encryption.h"
 #include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/apply/apply_privileges.h"
 #include "storaged/meta/apply/name_edit.h"
@@ -306,6 +307,9 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
                             true);
     }
     if (rc == 0) {
+        rc = apply_encryption_follow(apply, &inode, parent.policy);
+    }
+    if (rc == 0) {
         rc = name_edit_end_draft(apply, &inode, false);
     }
     if (rc == 0) {
@@ -482,6 +486,25 @@ static int check_ring(struct apply *apply,
     return rc == 0 && walk != WALK_MEETS_FRIEND ? -ERR_CROSS_SHARD : rc;
 }
 
+/* The policy that the inode of `from` meets under the name of `to`. */
+static uint32_t entered_policy(const struct rename_end *from,
+                               const struct rename_end *to)
+{
+    return from->directory != to->directory ? to->directory->policy : 0;
+}
+
+/* Check that the inode of `from` may go to the directory of `to`. */
+static int check_entering(struct apply *apply,
+                          const struct rename_end *from,
+                          const struct rename_end *to)
+{
+    int rc = check_ring(apply, from, to);
+
+    return rc != 0 ? rc
+                   : apply_encryption_check_move(apply, &from->inode,
+                                                 entered_policy(from, to));
+}
+
 static int check_rename(struct apply *apply,
                         uint32_t flags,
                         const struct rename_end *from,
@@ -514,13 +537,13 @@ static int check_rename(struct apply *apply,
         rc = apply_check_late_removal(apply, &to->inode);
     }
     if (rc == 0) {
-        rc = check_ring(apply, from, to);
+        rc = check_entering(apply, from, to);
     }
     if (rc != 0 || !to->exists || to->inode.ino == from->inode.ino) {
         return rc;
     }
     return flags == RENAME_FLAG_EXCHANGE
-               ? check_ring(apply, to, from)
+               ? check_entering(apply, to, from)
                : check_unlink(apply, &to->inode, S_ISDIR(from->inode.mode));
 }
 
@@ -529,9 +552,14 @@ static int move_link(const struct apply *apply,
                      struct rename_end *from,
                      const struct rename_end *to)
 {
+    int rc =
+        apply_encryption_follow(apply, &from->inode, entered_policy(from, to));
+
     assert(!meta_inode_is_retained(&from->inode));
-    return name_edit_move(apply, &from->inode, to->directory->ino,
-                          name_of(&from->dentry), name_of(&to->dentry));
+    return rc != 0
+               ? rc
+               : name_edit_move(apply, &from->inode, to->directory->ino,
+                                name_of(&from->dentry), name_of(&to->dentry));
 }
 
 static int point_entry(const struct apply *apply,

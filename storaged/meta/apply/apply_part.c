@@ -35,6 +35,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "storaged/meta/apply/apply_encryption.h"
 #include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/apply/apply_privileges.h"
@@ -238,6 +239,30 @@ static int do_insert(struct work *work, const Gabion__TxnStep *step)
                : 0;
 }
 
+/* The step gives the inode a name in `to`, and takes one in `from` unless that
+ * is 0. */
+static int enter_directory(struct work *work,
+                           const Gabion__TxnStep *step,
+                           struct meta_inode *inode,
+                           uint64_t from,
+                           uint64_t to)
+{
+    const struct work_inode *known = find(work, to);
+    uint32_t policy = known != NULL ? known->inode.policy : 0;
+    int rc = 0;
+
+    if (from == to) {
+        return 0;
+    }
+    if (known == NULL) {
+        rc = apply_encryption_find(work->apply, step, to, &policy);
+    }
+    if (rc == 0 && from != 0 && work->apply->is_trial) {
+        rc = apply_encryption_check_move(work->apply, inode, policy);
+    }
+    return rc != 0 ? rc : apply_encryption_follow(work->apply, inode, policy);
+}
+
 static int check_link(const struct apply *apply,
                       const Gabion__TxnStep *step,
                       const struct work_inode *inode)
@@ -270,6 +295,9 @@ static int do_link(struct work *work, const Gabion__TxnStep *step)
     }
     if (rc == 0) {
         rc = apply_flags_check_step(step, &inode->inode);
+    }
+    if (rc == 0) {
+        rc = enter_directory(work, step, &inode->inode, 0, gained.parent);
     }
     if (rc != 0) {
         return rc;
@@ -335,6 +363,10 @@ static int do_move(struct work *work, const Gabion__TxnStep *step)
     if (rc == 0) {
         rc = apply_flags_check_step(step, &inode->inode);
     }
+    if (rc == 0) {
+        rc = enter_directory(work, step, &inode->inode, lost.parent,
+                             gained.parent);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -393,7 +425,8 @@ static int do_publish(struct work *work, const Gabion__TxnStep *step)
     if (rc != 0 || step->refuse != 0) {
         return rc != 0 ? rc : -(int)step->refuse;
     }
-    return apply_publish_file(work->apply, op, &file->inode);
+    rc = enter_directory(work, step, &file->inode, op->from_parent, op->parent);
+    return rc != 0 ? rc : apply_publish_file(work->apply, op, &file->inode);
 }
 
 static int do_kind(struct work *work, const Gabion__TxnStep *step)
@@ -441,7 +474,10 @@ static int check_type(struct work *work, const Gabion__TxnStep *step)
  * inode, so their absence is the op's result. */
 static int do_step(struct work *work, const Gabion__TxnStep *step)
 {
-    struct work_inode *inode;
+    struct work_inode *inode = find(work, step->ino);
+    /* Only a rename within a directory changes two of its names. */
+    bool may_enter =
+        step->kind == TXN_STEP_NAME && (inode == NULL || !inode->is_changed);
     int rc = step->mismatch != 0 && step->kind != TXN_STEP_NAME
                  ? check_type(work, step)
                  : 0;
@@ -452,6 +488,10 @@ static int do_step(struct work *work, const Gabion__TxnStep *step)
     inode = rc == 0 && work->apply->is_trial ? find(work, step->ino) : NULL;
     if (inode != NULL && apply_seal_bars_step(&inode->inode, step)) {
         return -EROFS;
+    }
+    if (inode != NULL && may_enter) {
+        return apply_encryption_check_step(work->apply, step,
+                                           inode->inode.policy);
     }
     return step->mismatch != 0 &&
                    (rc == -EAGAIN || rc == -ENOENT || rc == -ENOTDIR)

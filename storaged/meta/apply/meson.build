@@ -2,6 +2,7 @@ storaged_sources += files(
   'apply.c',
   'apply_attr.c',
   'apply_commit.c',
+  'apply_encryption.c',
   'apply_feed.c',
   'apply_file.c',
   'apply_file_lock.c',

@@ -193,6 +193,10 @@ void txn_drop_gone(struct txn_coordinator *c);
 /* Whether an op with this errno is tried again. */
 bool txn_is_transient(int error);
 
+/* If a shard has asked for Op.entered_policy, add it for the next attempt. */
+void txn_op_learn_policy(struct txn_op *client_op,
+                         const Gabion__OpResult *result);
+
 /* Complete the ops before the first with a transient error, or schedule the
  * next attempt if there are none. */
 void txn_op_answer(struct txn_coordinator *c,

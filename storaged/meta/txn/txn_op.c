@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/op.h"
 #include "common/feature.h"
 #include "common/op_flags.h"
 #include "common/thread/backoff.h"
@@ -183,6 +184,29 @@ bool txn_is_transient(int error)
     return error == EINPROGRESS || error == EAGAIN || error == ERR_CROSS_SHARD;
 }
 
+static bool enters(const Gabion__Op *op, uint64_t directory)
+{
+    if (op->body_case != GABION__OP__BODY_RENAME) {
+        return op_entry_name(op) != NULL && op_home(op) == directory;
+    }
+    return op->rename->new_parent == directory ||
+           (op->rename->flags == RENAME_FLAG_EXCHANGE &&
+            op->rename->parent == directory);
+}
+
+void txn_op_learn_policy(struct txn_op *client_op,
+                         const Gabion__OpResult *result)
+{
+    if (result->error != EAGAIN || result->entered_policy == 0) {
+        return;
+    }
+    for (size_t i = 0; i < client_op->request->n_op; i++) {
+        if (enters(client_op->request->op[i], result->ino)) {
+            client_op->request->op[i]->entered_policy = result->entered_policy;
+        }
+    }
+}
+
 void txn_op_answer(struct txn_coordinator *c,
                    struct txn_op *client_op,
                    Gabion__OpResult *const *results,
@@ -201,6 +225,9 @@ void txn_op_answer(struct txn_coordinator *c,
     if (n_results > 0 && results[0]->error == ERR_CROSS_SHARD) {
         client_op->is_stated = false; /* its first op needs a plan */
         client_op->is_remote = true;
+    }
+    if (n_results > 0) {
+        txn_op_learn_policy(client_op, results[0]);
     }
     client_op->is_leased = n_results > 0 && results[0]->leased != 0;
     txn_op_back_off(c, client_op, now_ms);

@@ -469,6 +469,7 @@ static bool count_vote(struct txn *txn,
 {
     assert(txn->state == TXN_PREPARE && txn->client_op != NULL);
     if (txn_is_transient(result->error) || result->error == ESTALE) {
+        txn_op_learn_policy(txn->client_op, result);
         return false;
     }
     if (result->error != 0 && !txn->client_op->is_stated) {
