@@ -265,6 +265,7 @@ unit_tests = {
     'lib/whole_fixture.c'],
   'storaged/meta/apply/test_apply_whole_txn.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
     'lib/whole_fixture.c'],
+  'storaged/meta/apply/test_apply_encryption.c': ['lib/apply_world.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_flags.c': ['lib/apply_world.c', 'lib/meta_commit.c',
     'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_privileges.c': ['lib/apply_world.c', 'lib/meta_fixture.c'],
