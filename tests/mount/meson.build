@@ -80,7 +80,7 @@ mount_tests = {
     'extended': {'damage_readers': 25, 'extract': 10, 'heal': 35, 'older_logs': 25, 'recovered_clones': 25},
   },
   'security': {
-    'mount': {'confined': 25, 'encrypted_moves': 10, 'identities': 10, 'refusals': 15, 'wire': 10},
+    'mount': {'confined': 25, 'encrypted_moves': 10, 'identities': 10, 'principals': 30, 'refusals': 15, 'wire': 10},
     'extended': {'certificates': 30, 'clock_certificates': 40, 'encrypted': 35, 'join': 20},
   },
   'server': {
