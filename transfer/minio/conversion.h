@@ -57,6 +57,26 @@ json_t *conversion_rewrite_policy(struct conversion *conversion,
                                   bool is_for_key,
                                   const char *label);
 
+/* Return an array of Deny statements, for what Gabion includes in an action and
+ * MinIO does not. `statements` are the rewritten ones of all policies of a
+ * user, a key or `bucket`. A bucket's rewritten policy has the result already.
+ */
+json_t *conversion_deny_implied(struct conversion *conversion,
+                                const json_t *statements,
+                                const char *bucket,
+                                const char *label);
+
+bool conversion_is_allow(const json_t *statement);
+
+/* Whether the Action or NotAction of a rewritten statement selects this one. */
+bool conversion_names_action(const json_t *statement, const char *action);
+
+/* Refuse the requests in which MinIO lacks a key that a rewritten statement
+ * demands. This may narrow an Allow, and returns an array of further Denys. */
+json_t *conversion_cover_blind_spots(struct conversion *conversion,
+                                     json_t *statement,
+                                     const char *label);
+
 /* Whether a text has only variables that both servers replace alike. */
 bool conversion_knows_variables(const char *text);
 

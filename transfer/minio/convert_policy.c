@@ -33,6 +33,8 @@ static const struct relative {
     enum dependence dependence;
     const char *decider;
 } relatives[] = {
+    /* First, because the next row adds its decider. */
+    { "s3:GetObjectVersionAttributes", NEEDS, "s3:GetObjectVersion" },
     { "s3:GetObjectVersion", FOLLOWS, "s3:GetObject" },
     { "s3:DeleteObjectVersion", FOLLOWS, "s3:DeleteObject" },
     { "s3:GetObjectVersionTagging", FOLLOWS, "s3:GetObjectTagging" },
@@ -40,8 +42,18 @@ static const struct relative {
     { "s3:DeleteObjectVersionTagging", FOLLOWS, "s3:DeleteObjectTagging" },
     { "s3:ListBucketVersions", ALSO_FOLLOWS, "s3:ListBucket" },
     { "s3:GetObjectAttributes", NEEDS, "s3:GetObject" },
-    { "s3:GetObjectVersionAttributes", NEEDS, "s3:GetObject" },
     { "s3:GetBucketAcl", IS_DENIED_BY, "s3:GetBucketPolicy" },
+};
+
+/* The gateway allows these actions also with the other one, unless they are
+ * denied. MinIO does not. */
+static const struct implication {
+    const char *action, *by;
+} implications[] = {
+    { "s3:AbortMultipartUpload", "s3:PutObject" },
+    { "s3:ListMultipartUploadParts", "s3:PutObject" },
+    { "s3:GetObjectAttributes", "s3:GetObject" },
+    { "s3:GetObjectVersionAttributes", "s3:GetObjectVersion" },
 };
 
 /* With these, a user could publish objects in a way that MinIO lacks. */
@@ -65,7 +77,7 @@ struct rewrite {
     bool is_allow;
 };
 
-static bool is_allow(const json_t *statement)
+bool conversion_is_allow(const json_t *statement)
 {
     return strcmp(conversion_member(statement, "Effect"), "Allow") == 0;
 }
@@ -338,6 +350,89 @@ static void spare_users(struct arena *arena, const json_t *statements)
     }
 }
 
+bool conversion_names_action(const json_t *statement, const char *action)
+{
+    const json_t *actions = json_object_get(statement, "Action");
+
+    return actions != NULL
+               ? has_match(actions, action)
+               : !has_match(json_object_get(statement, "NotAction"), action);
+}
+
+static bool allows(const json_t *statement, const char *action)
+{
+    return conversion_is_allow(statement) &&
+           conversion_names_action(statement, action);
+}
+
+/* Return the resources outside of which an implied action must be denied, or
+ * NULL if it need not be. */
+static json_t *find_exempt(struct conversion *conversion,
+                           const json_t *statements,
+                           const struct implication *implication,
+                           const char *label)
+{
+    json_t *exempt = document_keep(conversion->arena, json_array());
+    bool is_implied = false, is_exact = true;
+
+    for (size_t i = 0; i < json_array_size(statements); i++) {
+        const json_t *statement = json_array_get(statements, i);
+        const json_t *arns = json_object_get(statement, "Resource");
+
+        if (!allows(statement, implication->action)) {
+            is_implied |= allows(statement, implication->by);
+        } else if (arns == NULL ||
+                   json_object_get(statement, "Condition") != NULL) {
+            is_exact = false;
+        } else {
+            for (size_t j = 0; j < json_array_size(arns); j++) {
+                add_once(exempt, json_string_value(json_array_get(arns, j)));
+            }
+        }
+    }
+    if (!is_implied || has_text(exempt, "*") || has_text(exempt, S3_ARN "*")) {
+        return NULL;
+    }
+    if (!is_exact) {
+        conversion_note(conversion,
+                        "%s: %s is now allowed only by statements without "
+                        "Condition and NotResource",
+                        label, implication->action);
+    }
+    return exempt;
+}
+
+json_t *conversion_deny_implied(struct conversion *conversion,
+                                const json_t *statements,
+                                const char *bucket,
+                                const char *label)
+{
+    json_t *denials = document_keep(conversion->arena, json_array());
+    json_t *latest = NULL, *latest_exempt = NULL;
+
+    for (size_t i = 0; i < sizeof implications / sizeof *implications; i++) {
+        json_t *exempt =
+            find_exempt(conversion, statements, &implications[i], label);
+
+        if (exempt == NULL) {
+            continue;
+        }
+        if (!json_equal(exempt, latest_exempt)) {
+            latest_exempt = exempt;
+            latest =
+                json_pack("{s:s, s:s*, s:[]}", "Effect", "Deny", "Principal",
+                          bucket != NULL ? "*" : NULL, "Action");
+            (void)(json_array_size(exempt) > 0
+                       ? json_object_set(latest, "NotResource", exempt)
+                       : json_object_set_new(latest, "Resource",
+                                             json_string("*")));
+            (void)json_array_append_new(denials, latest);
+        }
+        add_once(json_object_get(latest, "Action"), implications[i].action);
+    }
+    return denials;
+}
+
 /* Append a Deny of the `sharing_actions` that some statement allows. */
 static void deny_sharing(struct arena *arena,
                          json_t *statements,
@@ -346,14 +441,8 @@ static void deny_sharing(struct arena *arena,
     json_t *denied = document_keep(arena, json_array());
 
     for (size_t i = 0; i < json_array_size(statements); i++) {
-        const json_t *statement = json_array_get(statements, i);
-        const json_t *actions = json_object_get(statement, "Action");
-        const json_t *others = json_object_get(statement, "NotAction");
-
-        for (size_t j = 0; is_allow(statement) && sharing_actions[j] != NULL;
-             j++) {
-            if (actions != NULL ? has_match(actions, sharing_actions[j])
-                                : !has_match(others, sharing_actions[j])) {
+        for (size_t j = 0; sharing_actions[j] != NULL; j++) {
+            if (allows(json_array_get(statements, i), sharing_actions[j])) {
                 add_once(denied, sharing_actions[j]);
             }
         }
@@ -501,6 +590,23 @@ static bool rewrite_statement(struct rewrite *rewrite)
     return true;
 }
 
+/* Append a rewritten statement, and the Denys that it needs. */
+static void add_statement(struct rewrite rewrite, json_t *statements)
+{
+    const json_t *denials = conversion_cover_blind_spots(
+        rewrite.conversion, rewrite.statement, rewrite.label);
+    struct errmsg why;
+
+    (void)json_array_append(statements, rewrite.statement);
+    for (size_t i = 0; i < json_array_size(denials); i++) {
+        rewrite.statement = json_array_get(denials, i);
+        if (!is_valid(&rewrite, &why)) {
+            widen_denial(&rewrite, why.text);
+        }
+        (void)json_array_append(statements, rewrite.statement);
+    }
+}
+
 json_t *conversion_rewrite_policy(struct conversion *conversion,
                                   json_t *policy,
                                   const char *bucket,
@@ -529,15 +635,18 @@ json_t *conversion_rewrite_policy(struct conversion *conversion,
             .label = arena_printf(arena, "%s, statement %zu", label, i + 1),
             .statement =
                 document_keep(arena, json_deep_copy(json_array_get(old, i))),
-            .is_allow = is_allow(json_array_get(old, i)),
+            .is_allow = conversion_is_allow(json_array_get(old, i)),
         };
 
         if (rewrite_statement(&rewrite)) {
-            (void)json_array_append(statements, rewrite.statement);
+            add_statement(rewrite, statements);
         }
     }
     deny_sharing(arena, statements, bucket);
     if (bucket != NULL) {
+        (void)json_array_extend(
+            statements,
+            conversion_deny_implied(conversion, statements, bucket, label));
         spare_users(arena, statements);
     }
     return json_array_size(statements) > 0 ? new_policy(arena, statements)

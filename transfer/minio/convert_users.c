@@ -34,7 +34,7 @@ struct iam {
     json_t *names;    /* MinIO's name of a carried user: its new name */
     json_t *n_keys;   /* a new name: the number of its keys */
     json_t *key_ids;  /* the set of those that are written */
-    json_t *sizes;    /* the name of a written policy: its size */
+    json_t *written;  /* the name of a written policy: its document */
     json_t *sections; /* a policy's label: its section, or "" if it is empty */
     json_t *memberships; /* MinIO's name of a user: the array of its groups */
     json_t
@@ -44,8 +44,7 @@ struct iam {
 /* The policies of one user or key. */
 struct grant {
     const char *renamed; /* MinIO's name of the user, if the new one differs */
-    json_t *sections;    /* a set */
-    size_t size;
+    json_t *sections;    /* a name: the document */
 };
 
 /* Find a valid name that is not in `taken`. If it is not the wanted one, it is
@@ -120,28 +119,34 @@ static json_t *fill_in_name(struct arena *arena,
         arena, filled != NULL ? filled : json_pack("{s:n}", "Statement"));
 }
 
-/* Write the section of a policy, and return its name, or "" if it is empty. */
+/* Write the section of a policy, and return its name, or "" for NULL. */
 static const char *write_policy(struct iam *iam,
                                 const char *wanted,
-                                json_t *policy,
-                                bool is_for_key,
-                                const char *label)
+                                json_t *policy)
 {
     struct conversion *conversion = iam->conversion;
     const char *name;
 
-    policy =
-        conversion_rewrite_policy(conversion, policy, NULL, is_for_key, label);
     if (policy == NULL) {
         return "";
     }
-    name = choose_name(conversion->arena, wanted, iam->sizes, iam->policies);
-    (void)json_object_set_new(iam->sizes, name,
-                              json_integer((json_int_t)strlen(document_print(
-                                  conversion->arena, policy, JSON_COMPACT))));
+    name = choose_name(conversion->arena, wanted, iam->written, iam->policies);
+    (void)json_object_set(iam->written, name, policy);
     text_printf(&conversion->text, "\n[policy %s]\n", name);
     conversion_write_policy(conversion, "document", policy);
     return name;
+}
+
+static void grant_section(const struct iam *iam,
+                          struct grant *grant,
+                          const char *label)
+{
+    const char *section = conversion_member(iam->sections, label);
+
+    if (*section != '\0') {
+        (void)json_object_set(grant->sections, section,
+                              json_object_get(iam->written, section));
+    }
 }
 
 /* `kind` is "policy", or for the policy that a service account embeds, "key".
@@ -157,24 +162,49 @@ static void grant_policy(struct iam *iam,
     json_t *filled = grant->renamed != NULL
                          ? fill_in_name(arena, policy, grant->renamed)
                          : policy;
-    const char *section;
 
     if (filled != policy) {
         label = arena_printf(arena, "%s, for %s", label, grant->renamed);
         name = arena_printf(arena, "%s-%s", name, grant->renamed);
     }
     if (json_object_get(iam->sections, label) == NULL) {
+        json_t *rewritten = conversion_rewrite_policy(
+            iam->conversion, filled, NULL, strcmp(kind, "key") == 0, label);
+
         (void)json_object_set_new(
             iam->sections, label,
-            json_string(write_policy(iam, name, filled,
-                                     strcmp(kind, "key") == 0, label)));
+            json_string(write_policy(iam, name, rewritten)));
     }
-    section = conversion_member(iam->sections, label);
-    if (*section != '\0' && json_object_get(grant->sections, section) == NULL) {
-        (void)json_object_set_new(grant->sections, section, json_true());
-        grant->size +=
-            (size_t)json_integer_value(json_object_get(iam->sizes, section));
+    grant_section(iam, grant, label);
+}
+
+/* Add the policy that the others need together, if any. Users who need the same
+ * one share its section. */
+static void deny_implied(struct iam *iam,
+                         struct grant *grant,
+                         const char *label)
+{
+    struct arena *arena = iam->conversion->arena;
+    json_t *statements = document_keep(arena, json_array());
+    json_t *policy, *denials;
+    const char *section, *text;
+
+    json_object_foreach (grant->sections, section, policy) {
+        (void)json_array_extend(statements,
+                                json_object_get(policy, "Statement"));
     }
+    denials = conversion_deny_implied(iam->conversion, statements, NULL, label);
+    if (json_array_size(denials) == 0) {
+        return;
+    }
+    policy = document_keep(arena, json_pack("{s:O}", "Statement", denials));
+    text = document_print(arena, policy, JSON_COMPACT);
+    if (json_object_get(iam->sections, text) == NULL) {
+        (void)json_object_set_new(
+            iam->sections, text,
+            json_string(write_policy(iam, "not-implied", policy)));
+    }
+    grant_section(iam, grant, text);
 }
 
 /* Add the policies that an entry of the mappings lists. */
@@ -199,25 +229,31 @@ static void grant_mapping(struct iam *iam,
     }
 }
 
-/* The value of the key `policy`. */
-static const char *list_grant(struct iam *iam,
-                              const struct grant *grant,
-                              const char *kind,
-                              const char *name)
+/* Complete a grant, which may write a section. Returns the value of the key
+ * `policy`. */
+static const char *finish_grant(struct iam *iam,
+                                struct grant *grant,
+                                const char *kind,
+                                const char *name)
 {
-    struct text list = { .arena = iam->conversion->arena };
+    struct arena *arena = iam->conversion->arena;
+    const char *label = arena_printf(arena, "%s %s", kind, name);
+    struct text list = { .arena = arena };
     const char *section;
-    json_t *value;
+    json_t *policy;
+    size_t size = 0;
 
-    if (grant->size > CLUSTER_S3_TEXT_SIZE_MAX) {
-        conversion_note(iam->conversion,
-                        "%s %s: it may do nothing, because its policies have "
-                        "more than 20 KiB together",
-                        kind, name);
-        return NOTHING;
-    }
-    json_object_foreach (grant->sections, section, value) {
+    deny_implied(iam, grant, label);
+    json_object_foreach (grant->sections, section, policy) {
         text_printf(&list, "%s%s", list.size > 0 ? ", " : "", section);
+        size += json_dumpb(policy, NULL, 0, JSON_COMPACT);
+    }
+    if (size > CLUSTER_S3_TEXT_SIZE_MAX) {
+        conversion_note(iam->conversion,
+                        "%s: it may do nothing, because its policies have "
+                        "more than 20 KiB together",
+                        label);
+        return NOTHING;
     }
     return list.size > 0 ? text_get(&list) : NOTHING;
 }
@@ -336,6 +372,7 @@ static void add_account(struct iam *iam, const char *id, const json_t *account)
         *conversion_member(policy, "Version") != '\0' ||
         json_array_size(json_object_get(policy, "Statement")) > 0 ||
         (policy != NULL && !json_is_null(policy) && !json_is_object(policy));
+    const char *sections = NULL;
     int64_t expires_ms = 0;
 
     if (obstacle == NULL && !parse_expiry(account, &expires_ms)) {
@@ -348,6 +385,7 @@ static void add_account(struct iam *iam, const char *id, const json_t *account)
     }
     if (is_narrowed) {
         grant_policy(iam, &grant, "key", id, policy);
+        sections = finish_grant(iam, &grant, "key", id);
     }
     if (!write_key(iam,
                    (struct access_key_pair){
@@ -355,9 +393,8 @@ static void add_account(struct iam *iam, const char *id, const json_t *account)
                    user)) {
         return;
     }
-    if (is_narrowed) {
-        text_printf(&conversion->text, "policy = %s\n",
-                    list_grant(iam, &grant, "key", id));
+    if (sections != NULL) {
+        text_printf(&conversion->text, "policy = %s\n", sections);
     }
     if (expires_ms != 0) {
         text_printf(&conversion->text, "expires = %s\n",
@@ -436,7 +473,7 @@ static void add_user(struct iam *iam, const char *old_name, const json_t *user)
                             json_string_value(json_array_get(groups, i))));
     }
     text_printf(&conversion->text, "\n[user %s]\npolicy = %s\n", name,
-                list_grant(iam, &grant, "user", old_name));
+                finish_grant(iam, &grant, "user", old_name));
     (void)write_key(iam,
                     (struct access_key_pair){
                         old_name, conversion_member(user, "secretKey") },
@@ -476,7 +513,7 @@ static int read_export(struct iam *iam)
         { "iam-assets/stsuser_mappings.json", &iam->sts_policies },
     };
     json_t **const tables[] = { &iam->names,     &iam->n_keys,
-                                &iam->key_ids,   &iam->sizes,
+                                &iam->key_ids,   &iam->written,
                                 &iam->sections,  &iam->memberships,
                                 &iam->locked_out };
     int rc = 0;
@@ -506,10 +543,8 @@ static const char *const differences[] = {
     "root user: the export lacks its key pair, and the settings for LDAP and "
     "OpenID",
     "all users: ListBuckets returns an empty list where MinIO refuses it",
-    "all users: a missing key gets 403 instead of 404 unless the user may list "
-    "it",
-    "all users: s3:PutObject includes aborting the user's own uploads and "
-    "listing their parts, and s3:GetObject includes GetObjectAttributes",
+    "all users: a missing key gets 403, or 404 if the user may list it",
+    "all users: an anonymous request cannot create a bucket",
     "all users: reading an ACL needs its own action instead of "
     "s3:GetBucketPolicy",
     "all users: setting an ACL is refused, and so is an upload with an ACL "
@@ -541,7 +576,7 @@ int conversion_add_users(struct conversion *conversion)
         (void)json_object_set_new(iam.names, conversion->root,
                                   json_string(SERVER_S3_USER));
     }
-    (void)json_object_set_new(iam.sizes, NOTHING, json_integer(0));
+    (void)json_object_set_new(iam.written, NOTHING, json_null());
     text_add(&conversion->text,
              "\n[policy " NOTHING "]\n"
              "document = {\"Statement\": {\"Effect\": \"Deny\", \"Action\": "

@@ -1,5 +1,6 @@
 transfer_sources += files(
   'conversion.c',
+  'convert_blind_spots.c',
   'convert_buckets.c',
   'convert_command.c',
   'convert_condition.c',

@@ -79,7 +79,9 @@ static const struct example {
     { DENY("GetBucketTagging", "data?*"), S3_OP_GET_BUCKET_TAGGING, NAMED },
     { DENY("GetBucketTagging", "*ta/*"), S3_OP_GET_BUCKET_TAGGING, NAMED },
     { DENY("GetObject", "data/${aws:Username}"), S3_OP_GET_OBJECT, NAMED },
-    { DENY("GetObject", "data/a"), S3_OP_GET_OBJECT_ATTRIBUTES, REFUSED },
+    { DENY("GetObjectVersion", "data/a"), S3_OP_GET_OBJECT_ATTRIBUTES,
+      REFUSED },
+    { DENY("GetObject", "data/a"), S3_OP_GET_OBJECT_ATTRIBUTES, ALLOWED },
     { DENY("GetObject", "data/b"), S3_OP_GET_OBJECT, ALLOWED },
     { ALLOW("DeleteObject", "data/*"), S3_OP_DELETE_OBJECT, ALLOWED },
     { ALLOW("DeleteObjectVersion", "data/*"), S3_OP_DELETE_OBJECT, NAMED },
@@ -104,9 +106,18 @@ static const struct example {
     { DENY("PutObject", "data/*")
           IF("StringEquals", "s3:ExistingObjectTag/a", "b"),
       S3_OP_PUT_OBJECT, NAMED },
-    { DENY("GetObject", "data/*")
+    { DENY("GetObjectTagging", "data/*")
           IF("StringEquals", "s3:ExistingObjectTag/a", "b"),
-      S3_OP_GET_OBJECT, ALLOWED },
+      S3_OP_GET_OBJECT_TAGGING, ALLOWED },
+    { DENY("PutObject", "data/*")
+          IF("Null", "s3:x-amz-server-side-encryption", "true"),
+      S3_OP_UPLOAD_PART, NAMED },
+    { ALLOW("PutObject", "data/*")
+          IF("StringEquals", "s3:RequestObjectTag/a", "b"),
+      S3_OP_UPLOAD_PART, NAMED },
+    { "{'Effect':'Allow','Action':['s3:GetObject',"
+      "'s3:GetObjectVersionAttributes']," ON("data/*"),
+      S3_OP_GET_OBJECT_ATTRIBUTES, NAMED },
     { ALLOW("GetObject", "data/*")
           IF("IpAddress", "aws:SourceIp", "10.0.0.0/8"),
       S3_OP_GET_OBJECT, ALLOWED },
@@ -228,6 +239,34 @@ START_TEST(a_key_deletes_versions_only_if_its_own_policy_names_that)
 }
 END_TEST
 
+START_TEST(an_implied_action_is_denied_unless_some_policy_allows_it)
+{
+    add_file("users", "{'ann':{'secretKey':'secret-of-ann','status':'on'},"
+                      "'bob':{'secretKey':'secret-of-bob','status':'on'}}");
+    add_file("user_mappings",
+             "{'ann':{'policy':'p,q'},'bob':{'policy':'p,r'}}");
+    add_file(
+        "policies",
+        "{'p':{'Statement':[" ALLOW(
+            "PutObject", "data/*") "}]},"
+                                   "'q':{'Statement':[" ALLOW(
+                                       "*Multipart*",
+                                       "data/a/*") "}]},"
+                                                   "'r':{'Statement':[" ALLOW(
+                                                       "*", "*") "}]}}");
+    ck_assert_int_eq(conversion_run(&conversion), 0);
+    ck_assert_ptr_nonnull(
+        strstr(conversion.text.data,
+               requote("'Action': ['s3:AbortMultipartUpload', "
+                       "'s3:ListMultipartUploadParts'], "
+                       "'NotResource': ['arn:aws:s3:::data/a/*']")));
+    ck_assert_ptr_nonnull(
+        strstr(conversion.text.data, "ann]\npolicy = p, q, not-implied\n"));
+    ck_assert_ptr_nonnull(
+        strstr(conversion.text.data, "bob]\npolicy = p, r\n"));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("conversion");
@@ -244,6 +283,8 @@ int main(void)
     tcase_add_test(tcase, a_deny_by_name_still_applies_to_a_renamed_user);
     tcase_add_test(tcase,
                    a_key_deletes_versions_only_if_its_own_policy_names_that);
+    tcase_add_test(tcase,
+                   an_implied_action_is_denied_unless_some_policy_allows_it);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
