@@ -20,6 +20,9 @@ test('s3_upgrade', files('upgrade.sh'), args: [meson.project_build_root()],
 test('s3_from_minio', files('../mount/server/from_minio.sh'), args: [meson.project_build_root()],
   suite: 'packages', timeout: 1200)
 
+test('s3_random_minio', files('../mount/server/random_minio.sh'), args: [meson.project_build_root()],
+  suite: 'packages', timeout: 1200)
+
 test('s3_identity_sites', files('identity_sites.sh'), args: [meson.project_build_root()],
   suite: 'extended', timeout: 600)
 

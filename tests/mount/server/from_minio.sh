@@ -26,7 +26,7 @@ wait_until 120 curl -fs http://127.0.0.1:9000/minio/health/cluster || fail "MinI
 
 unset GABION_CLUSTER GABION_IDENTITY
 PATH=$build/ctl:$PATH GABION_CONFIG_DIR=$PWD/disk/config GABION_BUILD=$build GABION_S3_MOUNT=$mnt \
-    GABION_S3_ENDPOINTS=http://127.0.0.1:9000,http://127.0.0.1:9100 python3 -B "$top/tests/s3/from_minio.py"
+    GABION_S3_ENDPOINTS=http://127.0.0.1:9000,http://127.0.0.1:9100 python3 -B "$top/tests/s3/${MINIO_TEST:-from_minio}.py"
 kill "${loads[1]}"
 wait "${loads[1]}" || true
 stop
