@@ -206,6 +206,7 @@ static int export_inode(struct arena *arena,
     if (!is_known(portable.annotation)) {
         return -ENODATA;
     }
+    portable.annotation->file_md5 = NULL;
     portable.is_directory = inode->is_directory;
     portable.is_encrypted = inode->is_encrypted;
     record = inode->is_directory ? NULL : portable.annotation->object;
@@ -375,17 +376,23 @@ int portable_clone(const struct portable_inode *original,
 {
     struct arena arena = { 0 };
     Gabion__S3__Annotation *annotation = unpack(&arena, original->annotation);
-    bool has_record = is_known(annotation) && !original->is_directory &&
-                      annotation->object != NULL;
+    bool is_adapted =
+        is_known(annotation) && !original->is_directory &&
+        (annotation->object != NULL || annotation->file_md5 != NULL);
 
     ret_bytes->len = original->annotation.len;
-    if (has_record) {
+    if (is_adapted && annotation->object != NULL) {
         record_renew(annotation->object, original->bytes);
         annotation->object->content_version = content_version;
+    } else if (is_adapted) {
+        gabion__s3__annotation__init(annotation); /* it had only the MD5 */
+    }
+    if (is_adapted) {
+        annotation->file_md5 = NULL;
         ret_bytes->len = gabion__s3__annotation__get_packed_size(annotation);
     }
     ret_bytes->data = malloc(ret_bytes->len + 1);
-    if (ret_bytes->data != NULL && has_record) {
+    if (ret_bytes->data != NULL && is_adapted) {
         (void)gabion__s3__annotation__pack(annotation, ret_bytes->data);
     } else if (ret_bytes->data != NULL && ret_bytes->len > 0) {
         memcpy(ret_bytes->data, original->annotation.data, ret_bytes->len);

@@ -445,7 +445,8 @@ MUST_CHECK int fs_whole_rmdir(struct client *client,
 struct fs_annotate {
     struct fs_annotation expected; /* borrowed */
     struct fs_properties properties;
-    unsigned valid; /* FS_SET_MODE, _UID, _GID: which of these change */
+    unsigned valid;   /* FS_SET_MODE, _UID, _GID: which of these change */
+    bool keeps_ctime; /* and the feed omits it; not with `valid` */
 };
 
 /* Replace the inode's annotation if it equals `change->expected`; otherwise the

@@ -288,6 +288,7 @@ int fs_whole_annotate(struct client *client,
     body.annotation =
         wire_bytes(properties->annotation.data, properties->annotation.size);
     body.set = set.valid != 0 ? &set : NULL;
+    body.keeps_ctime = change->keeps_ctime;
     return whole_submit(client, on_inode(ino), &op, NULL);
 }
 

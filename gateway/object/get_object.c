@@ -9,6 +9,7 @@
 #include "gateway/lock/lock_fields.h"
 #include "gateway/object/expiration.h"
 #include "gateway/object/handlers.h"
+#include "gateway/object/md5_header.h"
 #include "gateway/object/metadata.h"
 #include "gateway/object/precondition.h"
 #include "gateway/object/range.h"
@@ -241,7 +242,8 @@ static enum s3_error send_version(struct download *download)
         return error;
     }
     name.expected = expect_range(request);
-    error = request->operation == S3_OP_HEAD_OBJECT
+    error = request->operation == S3_OP_HEAD_OBJECT &&
+                    !md5_header_is_wanted(request)
                 ? access_stat_object(request, name, object)
                 : access_open_object(request, name, object);
     if (error != S3_OK) {
@@ -256,6 +258,9 @@ static enum s3_error send_version(struct download *download)
     }
     if (error == S3_OK) {
         error = select_bytes(download);
+    }
+    if (error == S3_OK) {
+        error = md5_header_reply(request, object);
     }
     if (error != S3_OK) {
         return error;

@@ -7,6 +7,7 @@ gateway_sources += files(
   'delete_object.c',
   'expiration.c',
   'get_object.c',
+  'md5_header.c',
   'metadata.c',
   'object_tagging.c',
   'precondition.c',

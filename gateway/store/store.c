@@ -8,6 +8,7 @@
 #include "cluster/meta/ino.h"
 
 #include "gateway/store/key.h"
+#include "gateway/store/md5_cache.h"
 #include "gateway/store/prefix_load.h"
 #include "gateway/store/tree.h"
 
@@ -35,8 +36,10 @@ int store_new(struct client *client,
         store->client = client;
         store->path = strndup(path + 1, length);
         store->prefixes = prefix_load_new();
+        store->md5s = md5_cache_new();
     }
-    if (store == NULL || store->path == NULL || store->prefixes == NULL) {
+    if (store == NULL || store->path == NULL || store->prefixes == NULL ||
+        store->md5s == NULL) {
         store_free(store);
         errmsg_set(msg, "%s", err_text(-ENOMEM));
         return -ENOMEM;
@@ -48,6 +51,7 @@ int store_new(struct client *client,
 void store_free(struct store *store)
 {
     if (store != NULL) {
+        md5_cache_free(store->md5s);
         prefix_load_free(store->prefixes);
         free(store->path);
         free(store);

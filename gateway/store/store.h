@@ -32,6 +32,7 @@ struct store {
      * looked up for each request, because a mount may replace it. */
     char *path;
     struct prefix_load *prefixes; /* owned */
+    struct md5_cache *md5s;       /* owned */
 };
 
 /* Create a store whose buckets are the directories in `path`, an absolute path

@@ -1,8 +1,10 @@
 """Unmodified clients, and what they and a mount see of each other's files."""
+import base64
 import hashlib
 import os
 import random
 import shutil
+import subprocess
 import time
 
 import boto3.s3.transfer
@@ -52,6 +54,12 @@ class ClientTestCase(s3test.TestCase):
         return run("rclone", "--retries=1", "--low-level-retries=1", "--s3-provider=Other",
                    "--s3-env-auth", f"--s3-endpoint={s3test.ENDPOINT}",
                    "--s3-upload-cutoff=5M", *arguments, env=self.environment)
+
+    def s3cmd(self, *arguments):
+        host = s3test.ENDPOINT.removeprefix("http://")
+        return run("/usr/bin/s3cmd", "--config", os.devnull, "--no-ssl", f"--host={host}",
+                   f"--host-bucket={host}", "--multipart-chunk-size-mb=5", *arguments,
+                   env=self.environment)
 
     def curl(self, *arguments):
         """Return the HTTP status."""
@@ -133,20 +141,14 @@ class Tools(ClientTestCase):
         self.assertHoldsTree(self.restored)
 
     def test_s3cmd_syncs_and_publishes(self):
-        def s3cmd(*arguments):
-            host = s3test.ENDPOINT.removeprefix("http://")
-            return run("/usr/bin/s3cmd", "--config", os.devnull, "--no-ssl", f"--host={host}",
-                       f"--host-bucket={host}", "--multipart-chunk-size-mb=5", *arguments,
-                       env=self.environment)
-
-        s3cmd("sync", f"{self.tree}/", f"s3://{self.bucket}/")
+        self.s3cmd("sync", f"{self.tree}/", f"s3://{self.bucket}/")
         self.assertHoldsTree(self.directory)
-        s3cmd("sync", f"s3://{self.bucket}/", f"{self.restored}/")
+        self.s3cmd("sync", f"s3://{self.bucket}/", f"{self.restored}/")
         self.assertHoldsTree(self.restored)
         self.allow_public()
-        s3cmd("setacl", "--acl-public", f"s3://{self.bucket}/a.txt")
+        self.s3cmd("setacl", "--acl-public", f"s3://{self.bucket}/a.txt")
         self.assertEqual(self.curl(f"{s3test.ENDPOINT}/{self.bucket}/a.txt"), 200)
-        s3cmd("rb", "--recursive", "--force", f"s3://{self.bucket}")
+        self.s3cmd("rb", "--recursive", "--force", f"s3://{self.bucket}")
         self.assertFalse(self.directory.exists())
 
     def test_restic_backs_up_and_restores(self):
@@ -190,6 +192,96 @@ class RcloneAfterMount(ClientTestCase):
         self.rclone("sync", "--checksum", "--delete-before", self.tree, f":s3:{self.bucket}/www")
         self.assertHoldsTree(self.directory / "www")
         self.assertEqual(len(self.s3.list_object_versions(Bucket=self.bucket)["Versions"]), 6)
+
+
+class Md5OfMountedFiles(ClientTestCase):
+    def md5(self, key, endpoint=s3test.ENDPOINT, agent="rclone/v1"):
+        """What a HEAD shows to that client, or None."""
+        response = s3test.request("HEAD", f"/{self.bucket}/{key}", {"User-Agent": agent},
+                                  user=self.user, endpoint=endpoint)
+        self.assertEqual(response.status, 200)
+        text = response.headers["x-amz-meta-md5chksum"]
+        return text and base64.b64decode(text)
+
+    def assertShowsMd5(self, key):
+        for endpoint in s3test.ENDPOINT, s3test.SECOND_ENDPOINT:
+            self.assertEqual(self.md5(key, endpoint),
+                             hashlib.md5((self.directory / key).read_bytes()).digest())
+
+    def is_annotated(self, key):
+        return "trusted.gabion.s3" in os.listxattr(self.directory / key)
+
+    def test_sync_tools_notice_a_change_of_equal_size(self):
+        remote = f":s3:{self.bucket}"
+        for name, size in ("empty", 0), ("same", MIB), ("small", 10), ("large", MIB):
+            write_random(self.tree / name, size)
+        run("cp", "-a", f"{self.tree}/.", self.directory)
+        inode = (self.directory / "same").stat().st_ino
+        self.rclone("check", self.tree, remote)
+        for sync in (lambda: self.rclone("sync", "--checksum", self.tree, remote),
+                     lambda: self.s3cmd("sync", f"{self.tree}/", f"s3://{self.bucket}/")):
+            for name in "small", "large":
+                with (self.directory / name).open("r+b") as file:
+                    file.write(random.randbytes(10))
+            with self.assertRaisesRegex(AssertionError, "2 differences found"):
+                self.rclone("check", self.tree, remote)
+            sync()
+            self.assertHoldsTree(self.directory)
+            self.assertEqual((self.directory / "same").stat().st_ino, inode)
+
+    def test_the_md5_follows_a_file_that_is_still_open(self):
+        with write_random(self.directory / "k", MIB).open("r+b", buffering=0) as file:
+            for finish in os.fsync, os.fstat, os.fsync:
+                file.write(random.randbytes(8192))
+                finish(file.fileno())
+                self.assertShowsMd5("k")
+
+    def test_only_a_sync_tool_has_a_file_read_and_no_encrypted_one_keeps_its_md5(self):
+        (self.directory / "secret").mkdir()
+        s3test.encrypt(self.directory / "secret")
+        keys = ["plain", "secret/k"]
+        for key in keys:
+            write_random(self.directory / key, MIB)
+            self.assertIsNone(self.md5(key, agent="s3fs/1"))
+        self.assertEqual(self.keys(), keys)
+        self.assertFalse(self.is_annotated("plain"))
+        for key in keys:
+            self.assertShowsMd5(key)
+        s3test.wait_until(lambda: self.is_annotated("plain"), "the MD5 is stored")
+        self.assertFalse(self.is_annotated("secret/k"))
+
+    def test_a_stored_md5_is_no_change(self):
+        def describe():
+            head = self.second.head_object(Bucket=self.bucket, Key="k")
+            return head["ETag"], head["VersionId"], head["Metadata"], path.stat().st_ctime_ns
+
+        def send(name, *options):
+            s3test.gabion("snapshot", "create", self.directory, name)
+            self.addCleanup(s3test.gabion, "snapshot", "delete", f"{self.directory}@{name}")
+            stream = subprocess.check_output(
+                [gabion, "send", f"{self.directory}@{name}", "--plaintext", *options])
+            subprocess.check_output([gabion, "receive", copy], input=stream)
+
+        def delete_snapshots_of_copy():
+            for name in os.listdir(copy / ".snapshots"):
+                s3test.gabion("snapshot", "delete", f"{copy}@{name}")
+
+        gabion = s3test.BUILD / "ctl/gabion"
+        copy = self.directory.with_name(s3test.unique("copy"))
+        self.enable_versioning()
+        path = write_random(self.directory / "k", MIB)
+        before = describe()
+        send("a")
+        self.addCleanup(delete_snapshots_of_copy)
+        self.assertShowsMd5("k")
+        self.assertEqual(describe(), before)
+        self.bucket, original = copy.name, self.bucket
+        self.assertShowsMd5("k")
+        send("b", "--since", "a")
+        self.assertEqual(
+            s3test.gabion("snapshot", "diff", f"{self.directory}@a", f"{self.directory}@b"), "")
+        self.assertEqual(s3test.request("PUT", f"/{original}/k", {"If-Match": before[0]},
+                                        user=self.user).status, 200)
 
 
 class Https(ClientTestCase):

@@ -179,35 +179,43 @@ static int append(Gabion__ChangesReply *reply, Gabion__InodeChange change)
     return 0;
 }
 
-/* The annotation in a column, without the progress of its lifecycle rules. The
- * result is empty if it has no such rules. */
-static ProtobufCBinaryData without_progress(struct arena *arena,
-                                            sqlite3_stmt *row,
-                                            int column)
+/* The annotation in a column, without what a gateway notes for itself: the
+ * progress of lifecycle rules, and the MD5 of a file. */
+static ProtobufCBinaryData without_notes(struct arena *arena,
+                                         sqlite3_stmt *row,
+                                         int column)
 {
     const void *stored = sqlite3_column_blob(row, column);
+    size_t size = (size_t)sqlite3_column_bytes(row, column);
     Gabion__S3__Annotation *annotation =
-        arena_unpack(arena, &gabion__s3__annotation__descriptor, stored,
-                     (size_t)sqlite3_column_bytes(row, column));
-    ProtobufCBinaryData bytes = { 0 };
+        arena_unpack(arena, &gabion__s3__annotation__descriptor, stored, size);
+    ProtobufCBinaryData bytes;
 
-    if (annotation != NULL && annotation->bucket != NULL &&
-        annotation->bucket->lifecycle != NULL) {
+    if (annotation != NULL && annotation->file_md5 != NULL) {
+        annotation->file_md5 = NULL;
+        if (annotation->object == NULL) {
+            gabion__s3__annotation__init(annotation);
+        }
+    } else if (annotation != NULL && annotation->bucket != NULL &&
+               annotation->bucket->lifecycle != NULL) {
         annotation->bucket->lifecycle->pass_s = 0;
         annotation->bucket->lifecycle->phase = 0;
         annotation->bucket->lifecycle->cursor.len = 0;
-        bytes.data = arena_alloc(
-            arena, gabion__s3__annotation__get_packed_size(annotation));
-        bytes.len = gabion__s3__annotation__pack(annotation, bytes.data);
+    } else {
+        return (ProtobufCBinaryData){
+            size, (uint8_t *)arena_copy(arena, size > 0 ? stored : "", size)
+        };
     }
+    bytes.data = arena_alloc(
+        arena, gabion__s3__annotation__get_packed_size(annotation) + 1);
+    bytes.len = gabion__s3__annotation__pack(annotation, bytes.data);
     return bytes;
 }
 
-/* For a directory whose annotations differ. A gateway records each pass of a
- * bucket's lifecycle rules there, which is no change. */
-static int compare_settings(struct page *page,
-                            int64_t ino,
-                            int64_t *ret_differs)
+/* For an inode whose stored annotations differ. */
+static int compare_annotations(struct page *page,
+                               int64_t ino,
+                               int64_t *ret_differs)
 {
     sqlite3_stmt *row;
     int rc = meta_sql_query(&page->reader->sql, both_annotations,
@@ -215,11 +223,10 @@ static int compare_settings(struct page *page,
 
     if (rc == 0 && (rc = meta_sql_row(row)) == 0) {
         struct arena arena = { 0 };
-        ProtobufCBinaryData a = without_progress(&arena, row, 0);
-        ProtobufCBinaryData b = without_progress(&arena, row, 1);
+        ProtobufCBinaryData a = without_notes(&arena, row, 0);
+        ProtobufCBinaryData b = without_notes(&arena, row, 1);
 
-        *ret_differs =
-            a.len == 0 || a.len != b.len || memcmp(a.data, b.data, a.len) != 0;
+        *ret_differs = a.len != b.len || memcmp(a.data, b.data, a.len) != 0;
         arena_close(&arena);
         (void)sqlite3_reset(row);
     }
@@ -233,9 +240,8 @@ static int add_inode(struct page *page, int64_t ino)
     int rc = meta_sql_fetch(&page->reader->sql, compare_inode,
                             SQL_VALUES(page->older, page->newer, ino), found);
 
-    if (rc == 0 && S_ISDIR(found[COMPARED_MODE]) &&
-        found[COMPARED_ANNOTATION] != 0) {
-        rc = compare_settings(page, ino, &found[COMPARED_ANNOTATION]);
+    if (rc == 0 && found[COMPARED_ANNOTATION] != 0) {
+        rc = compare_annotations(page, ino, &found[COMPARED_ANNOTATION]);
     }
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;

@@ -326,8 +326,11 @@ int fs_reader_read(struct fs_reader *reader,
                    void *data,
                    size_t size)
 {
-    assert(offset + size <= reader->bytes.size);
-    memcpy(data, reader->bytes.data + offset, size);
+    assert(fake_whole.repeats_data || offset + size <= reader->bytes.size);
+    for (size_t i = 0; i < size; i++) {
+        ((char *)data)[i] =
+            reader->bytes.data[(offset + i) % reader->bytes.size];
+    }
     return 0;
 }
 

@@ -15,6 +15,7 @@ struct fake_whole {
     unsigned hook_at;
     bool is_killed;     /* every change fails with -ETIMEDOUT */
     bool refuses_links; /* as between realms */
+    bool repeats_data; /* a read may exceed the file, whose bytes then repeat */
 };
 
 extern struct fake_whole fake_whole;

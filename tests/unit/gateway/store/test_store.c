@@ -5,12 +5,15 @@
 
 #include <check.h>
 
+#include "common/crypto/digest.h"
 #include "common/mix64.h"
+#include "common/object/policy.h"
 #include "tests/run_suite.h"
 #include "tests/unit/gateway/store/fake_whole.h"
 
 #include "gateway/http/text.h"
 #include "gateway/store/delete.h"
+#include "gateway/store/file_md5.h"
 #include "gateway/store/history.h"
 #include "gateway/store/put.h"
 
@@ -148,6 +151,42 @@ static void kill_gateway(void)
 }
 
 /* ------------------------------------------------------ without versioning */
+
+/* The file is encrypted, so only the cache has its MD5. */
+START_TEST(an_md5_continues_after_its_deadline_and_is_remembered)
+{
+    const size_t size = (size_t)5 * FILE_MD5_SMALL_SIZE;
+    uint8_t *data = arena_alloc(&arena, size);
+    uint8_t md5[DIGEST_MD5_SIZE], wanted[DIGEST_MD5_SIZE];
+    struct put put = { .key = "k", .record = annotation_new_object(&arena) };
+    struct object_name name = { .bucket = request.bucket, .key = "k" };
+    struct object object;
+
+    for (size_t i = 0; i < size; i++) {
+        data[i] = (uint8_t)(i % 7);
+    }
+    ck_assert_int_eq(digest_compute(DIGEST_MD5, data, size, wanted), 0);
+    ck_assert_int_eq(put_begin(&request, &put), S3_OK);
+    ck_assert_int_eq(put_write(&request, &put, data, 7), S3_OK);
+    ck_assert_int_eq(put_commit(&request, &put, &object), S3_OK);
+    ck_assert_int_eq(object_open(&request, name, &object), S3_OK);
+    object.info.policy = POLICY_ENCRYPTED;
+    object.size = object.info.size = size;
+    fake_whole.repeats_data = true;
+    fake_whole.n_changes = 0;
+
+    /* What was read of one content version does not count for the next. */
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert_int_eq(file_md5_get(&request, &object, 0, md5), -EAGAIN);
+        object.info.content_version++;
+    }
+    for (unsigned i = 0; i < 4; i++) {
+        ck_assert_int_eq(file_md5_get(&request, &object, 0, md5),
+                         i < 2 ? -EAGAIN : 0);
+        ck_assert(i < 2 || memcmp(md5, wanted, sizeof md5) == 0);
+    }
+    ck_assert_uint_eq(fake_whole.n_changes, 0);
+}
 
 START_TEST(small_requests_cost_one_operation)
 {
@@ -660,6 +699,8 @@ int main(void)
     tcase_set_timeout(tcase, 120);
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, small_requests_cost_one_operation);
+    tcase_add_test(tcase,
+                   an_md5_continues_after_its_deadline_and_is_remembered);
     tcase_add_loop_test(tcase, pruning_never_removes_a_concurrent_put, 0, 6);
     tcase_add_loop_test(tcase, a_put_survives_the_pruning_of_its_directories, 0,
                         6);
