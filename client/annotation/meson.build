@@ -1,4 +1,6 @@
 client_sources += files(
+  'history_name.c',
   'portable.c',
   'record.c',
+  'version_id.c',
 )

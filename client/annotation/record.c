@@ -2,15 +2,14 @@
 
 #include <string.h>
 
-#define PUBLISHED_VERSION 1u
-#define USER_PREFIX       "x-amz-meta-"
+#define USER_PREFIX "x-amz-meta-"
 
 bool record_is_intact(const Gabion__S3__Object *record,
                       uint64_t content_version)
 {
     return content_version == (record->content_version != 0
                                    ? record->content_version
-                                   : PUBLISHED_VERSION);
+                                   : RECORD_PUBLISHED_VERSION);
 }
 
 struct record_bytes record_origin(const Gabion__S3__Object *record,

@@ -10,6 +10,9 @@
 
 #include "proto/annotation.pb-c.h"
 
+/* The content version of a file that has been published. */
+#define RECORD_PUBLISHED_VERSION 1u
+
 /* A value of Object.content_version that no file has. */
 #define RECORD_NEVER_INTACT UINT64_MAX
 

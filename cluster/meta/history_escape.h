@@ -1,5 +1,6 @@
 /* How the bytes of an S3 key appear in the names of its noncurrent versions, in
- * BUCKET/.gabion-s3/versions/. gateway/store/history_name.h has the format. */
+ * BUCKET/.gabion-s3/versions/. client/annotation/history_name.h has the format.
+ */
 #pragma once
 
 #define HISTORY_LOW_ESCAPE    '!'

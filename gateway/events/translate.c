@@ -5,11 +5,11 @@
 
 #include "proto/wire.h"
 
+#include "client/annotation/history_name.h"
 #include "gateway/events/announce.h"
 #include "gateway/events/moved_tree.h"
 #include "gateway/http/text.h"
 #include "gateway/store/history.h"
-#include "gateway/store/history_name.h"
 #include "gateway/store/intent.h"
 #include "gateway/store/key.h"
 #include "gateway/store/tree.h"

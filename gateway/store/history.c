@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "gateway/store/history_name.h"
+#include "client/annotation/history_name.h"
 
 /* Most callers want only a few entries after a seek, so pages start small. */
 #define PAGE_FIRST  4u
@@ -305,11 +305,6 @@ static void seek_position(struct history_cursor *cursor,
     seek_code(cursor, code);
 }
 
-uint64_t history_lowest_position(uint64_t version)
-{
-    return (version & OBJECT_VERSION_DERIVED) != 0 ? 0 : version;
-}
-
 /* As history_find(), from the cursor's place on. */
 static int find_below(struct history_cursor *cursor,
                       const char *key,
@@ -325,7 +320,7 @@ static int find_below(struct history_cursor *cursor,
             return rc;
         }
         if (entry == NULL || strcmp(entry->key, key) != 0 ||
-            entry->position < history_lowest_position(version)) {
+            entry->position < version_id_lowest_position(version)) {
             return -ENOENT;
         }
         if (entry->object.version == version &&
@@ -342,7 +337,7 @@ int history_find(struct history_cursor *cursor,
                  const struct object *current,
                  const struct history_entry **ret_entry)
 {
-    if (history_lowest_position(version) != 0) {
+    if (version_id_lowest_position(version) != 0) {
         int rc;
 
         seek_position(cursor, key, version);
@@ -362,7 +357,7 @@ static int seek_after_deleted(struct history_cursor *cursor,
                               const struct object *current,
                               bool *ret_is_current_after)
 {
-    uint64_t position = history_lowest_position(version);
+    uint64_t position = version_id_lowest_position(version);
     const struct history_entry *entry;
     int rc;
 

@@ -1,7 +1,7 @@
 /* The history of a bucket: its noncurrent versions and delete markers, as one
  * sorted index in .gabion-s3/versions/ (see history_name.h). A version is a
- * hard link to the file that was once at the key's path, and a delete marker is
- * an empty file.
+ * hard link to the file that was once at the key's path, or a copy of it. A
+ * delete marker is an empty file. Mounts add versions too (fs_versions.h).
  *
  * The file at a key's path, its *current* file, is the latest version by
  * definition. Without such a file, the key is deleted. The history may also
@@ -19,11 +19,13 @@
 
 #include <stdint.h>
 
+#include "client/annotation/history_name.h"
 #include "gateway/store/object.h"
 
-/* The directory of the index, for bucket_find_reserved(). */
-#define HISTORY_DIRECTORY "versions"
-#define HISTORY_KEY       STORE_RESERVED_NAME "/" HISTORY_DIRECTORY "/"
+/* NOLINTNEXTLINE(misc-redundant-expression) */
+static_assert(HISTORY_KEY_SIZE_MAX == S3_KEY_SIZE_MAX);
+
+#define HISTORY_KEY STORE_RESERVED_NAME "/" HISTORY_DIRECTORY "/"
 
 struct history_entry {
     char key[S3_KEY_SIZE_MAX + 1];
@@ -87,9 +89,6 @@ MUST_CHECK int history_find(struct history_cursor *cursor,
                             uint64_t version,
                             const struct object *current,
                             const struct history_entry **ret_entry);
-
-/* The lowest position that the entry of this version can have. */
-uint64_t history_lowest_position(uint64_t version);
 
 /* Whether the entry must not be shown. `current` is the current file of its
  * key, or NULL. Hidden are the current file's own entry, a delete marker

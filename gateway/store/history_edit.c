@@ -4,9 +4,9 @@
 
 #include <string.h>
 
+#include "client/annotation/history_name.h"
 #include "client/annotation/record.h"
 #include "gateway/store/history.h"
-#include "gateway/store/history_name.h"
 #include "gateway/store/key.h"
 #include "gateway/store/protection.h"
 #include "gateway/store/retention.h"

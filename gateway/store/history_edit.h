@@ -2,9 +2,9 @@
  * caller holds the key's mutex. Errors are those of the calls on the files. */
 #pragma once
 
+#include "client/annotation/history_name.h"
 #include "gateway/store/change.h"
 #include "gateway/store/history.h"
-#include "gateway/store/history_name.h"
 
 /* The place of an entry in the index. */
 struct history_place {

@@ -12,9 +12,9 @@
 #include "common/clock.h"
 #include "common/mix64.h"
 
+#include "client/annotation/history_name.h"
 #include "gateway/auth/users.h"
 #include "gateway/store/change.h"
-#include "gateway/store/history_name.h"
 
 #define INTENT_MODE   0700
 #define NUMBER_DIGITS 16u

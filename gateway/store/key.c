@@ -3,8 +3,7 @@
 #include <limits.h>
 #include <string.h>
 
-#include "common/mix64.h"
-
+#include "client/annotation/version_id.h"
 #include "gateway/protocol/encoding.h"
 #include "gateway/store/store.h"
 
@@ -74,10 +73,5 @@ bool key_is_folder(const char *key)
 
 uint64_t key_hash(const char *key)
 {
-    uint64_t hash = 0;
-
-    for (; *key != '\0'; key++) {
-        hash = mix64(hash + (unsigned char)*key);
-    }
-    return hash;
+    return version_id_hash_key(key);
 }

@@ -8,7 +8,6 @@ gateway_sources += files(
   'file_md5.c',
   'history.c',
   'history_edit.c',
-  'history_name.c',
   'intent.c',
   'key.c',
   'md5_cache.c',

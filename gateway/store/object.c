@@ -13,10 +13,10 @@
 #include "common/encoding.h"
 #include "common/mix64.h"
 
+#include "client/annotation/history_name.h"
 #include "client/annotation/record.h"
 #include "gateway/store/content.h"
 #include "gateway/store/history.h"
-#include "gateway/store/history_name.h"
 #include "gateway/store/key.h"
 #include "gateway/store/tree.h"
 
@@ -27,11 +27,6 @@ static const Gabion__S3__Content no_content = GABION__S3__CONTENT__INIT;
 
 /* ------------------------------------------------------------- description */
 
-static uint64_t hash_origin(struct record_bytes origin)
-{
-    return mix64(mix64(origin.ino) ^ origin.content_version);
-}
-
 static void format_etag(const Gabion__S3__Content *content,
                         struct record_bytes origin,
                         char ret_etag[OBJECT_ETAG_SIZE])
@@ -41,7 +36,7 @@ static void format_etag(const Gabion__S3__Content *content,
     if (content->md5.len == 0) {
         /* Unique, because mix64() is a bijection. The suffix keeps clients from
          * taking it for an MD5. */
-        uint64_t low = hash_origin(origin);
+        uint64_t low = version_id_hash_origin(origin);
         uint64_t high = mix64(origin.ino ^ low);
 
         (void)snprintf(ret_etag, OBJECT_ETAG_SIZE,
@@ -87,30 +82,6 @@ uint64_t object_new_version(uint64_t highest)
         random = (uint32_t)clock_mono_ms();
     }
     return MAX(highest + 1, now_ns) + random % VERSION_JITTER;
-}
-
-static struct object_claim claim_of(const struct fs_info *info,
-                                    const Gabion__S3__Object *record,
-                                    struct record_bytes origin)
-{
-    /* Every upload has a Content-Type. */
-    bool is_upload = record->n_headers > 0;
-    bool is_old = record->key_hash == 0 &&
-                  record->original_version <= FS_CONTENT_PUBLISHED;
-
-    return (struct object_claim){
-        .version = record->version,
-        .key_hash = record->key_hash,
-        .derived = hash_origin(origin) | OBJECT_VERSION_DERIVED,
-        .is_intact = S_ISDIR(info->mode) ||
-                     record_is_intact(record, info->content_version),
-        .is_delete_marker = record->is_delete_marker,
-        .is_old_upload = is_old && is_upload &&
-                         origin.content_version == FS_CONTENT_PUBLISHED,
-        .is_old_entry = is_old && (record->version == 0 ||
-                                   (!is_upload && !record->is_delete_marker &&
-                                    record->content_version == 0)),
-    };
 }
 
 static struct object_admission admission_of(const struct fs_info *info,
@@ -170,26 +141,6 @@ void object_conceal_digests(struct object *object)
     object->checksum = (struct s3_checksum){ 0 };
 }
 
-static uint64_t version_at(const struct object_claim *claim,
-                           const char *key,
-                           enum object_place place)
-{
-    if (place == OBJECT_IN_HISTORY && claim->is_old_entry) {
-        return claim->version;
-    }
-    if (place == OBJECT_UNVERSIONED) {
-        return claim->is_intact ? claim->version : 0;
-    }
-    if (!claim->is_intact ||
-        (claim->is_delete_marker && place == OBJECT_CURRENT)) {
-        return claim->derived;
-    }
-    return claim->version != 0 || claim->is_old_upload ||
-                   claim->key_hash == key_hash(key)
-               ? claim->version
-               : claim->derived;
-}
-
 enum object_place object_place_in(const struct bucket *bucket)
 {
     return bucket_has_versions(bucket) ? OBJECT_CURRENT : OBJECT_UNVERSIONED;
@@ -202,7 +153,7 @@ void object_identify(struct object *object,
     const struct object_claim *claim = &object->claim;
 
     object->version =
-        S_ISDIR(object->info.mode) ? 0 : version_at(claim, key, place);
+        S_ISDIR(object->info.mode) ? 0 : version_id_at(claim, key, place);
     object->is_delete_marker = claim->is_delete_marker && claim->is_intact &&
                                place == OBJECT_IN_HISTORY;
     object_format_version(object->version, object->version_id);
@@ -214,7 +165,8 @@ void object_describe_record(const struct fs_info *info,
 {
     const struct record_bytes file = { info->ino, info->content_version };
     const struct record_bytes origin = record_origin(record, file);
-    const struct object_claim claim = claim_of(info, record, origin);
+    const struct object_claim claim =
+        version_id_claim(record, file, S_ISDIR(info->mode));
     const Gabion__S3__Content *content =
         claim.is_intact ? record->content : &no_content;
     bool is_folder = S_ISDIR(info->mode);
@@ -460,7 +412,7 @@ static int load_version_or_locked(struct lookup *lookup, uint64_t version)
     }
     history = open_history(lookup);
     while ((rc = history_next(history, &entry)) == 0 && entry != NULL &&
-           entry->position >= history_lowest_position(version)) {
+           entry->position >= version_id_lowest_position(version)) {
         if (entry->object.version == version &&
             entry->object.info.is_retained) {
             return load_entry(lookup, entry);

@@ -1,14 +1,9 @@
-/* Reading of objects, and changes of their tags and grants.
- *
- * A version id never stands for other bytes than it once did. A file has the id
- * in its record only while that is intact (client/annotation/record.h), and is
- * the null version only under the key that it was written for. In a bucket with
- * versions, any other file has an id that is *derived* from its inode and
- * content version. */
+/* Reading of objects, and changes of their tags and grants. */
 #pragma once
 
 #include <stdint.h>
 
+#include "client/annotation/version_id.h"
 #include "gateway/auth/s3_checksum.h"
 #include "gateway/store/bucket.h"
 
@@ -17,21 +12,6 @@
 
 /* The id of the version that is written while versioning is not enabled. */
 #define OBJECT_NULL_VERSION "null"
-
-/* The bit that is set in derived version ids. */
-#define OBJECT_VERSION_DERIVED (UINT64_C(1) << 63)
-
-/* What object_identify() needs to know of a file and its record. */
-struct object_claim {
-    uint64_t version;  /* in the record */
-    uint64_t key_hash; /* in the record */
-    uint64_t derived;  /* the derived version id */
-    bool is_intact;
-    bool is_delete_marker;
-    /* Release 0.2 stored no `key_hash` or `content_version`. */
-    bool is_old_upload; /* its bytes are as that release received them */
-    bool is_old_entry; /* in the history, that release has given it `version` */
-};
 
 /* A value of Admission.bucket_created_ns that no bucket has. */
 #define OBJECT_NO_BUCKET INT64_C(-1)
@@ -101,13 +81,6 @@ void object_admit(struct arena *arena,
                   Gabion__S3__Object *record,
                   mode_t mode,
                   uid_t uid);
-
-/* Where a file was found. */
-enum object_place {
-    OBJECT_UNVERSIONED, /* at its key's path, in a bucket without versions */
-    OBJECT_CURRENT,     /* at its key's path, in a bucket with versions */
-    OBJECT_IN_HISTORY,
-};
 
 /* The place of the files at the paths of a bucket's keys. */
 enum object_place object_place_in(const struct bucket *bucket);

@@ -127,7 +127,7 @@ static uint64_t position_of_current(const struct change *change,
     if (newest != NULL && is_current(change, newest)) {
         return newest->position;
     }
-    return MAX(history_lowest_position(change->current->version),
+    return MAX(version_id_lowest_position(change->current->version),
                newest != NULL ? newest->position + 1 : 1);
 }
 

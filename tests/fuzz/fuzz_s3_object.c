@@ -5,12 +5,12 @@
 
 #include "tests/fuzz/fuzz.h"
 
+#include "client/annotation/history_name.h"
 #include "gateway/object/metadata.h"
 #include "gateway/object/range.h"
 #include "gateway/object/tags.h"
 #include "gateway/protocol/address.h"
 #include "gateway/store/content.h"
-#include "gateway/store/history_name.h"
 #include "gateway/store/key.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))

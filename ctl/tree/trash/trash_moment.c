@@ -416,7 +416,7 @@ static void choose_for_path(const struct trash_tree *tree,
 
 /* A version that a delete marker covered is at its key's path for a moment
  * while the key is purged. The names in the history have the key, a space and a
- * position, and sort the newest first (gateway/store/history_name.h). */
+ * position, and sort the newest first (client/annotation/history_name.h). */
 static void drop_noncurrent(const struct trash_tree *tree)
 {
     uint64_t *covered = ARENA_NEW(tree->arena, uint64_t, tree->n + 1);

@@ -5,9 +5,9 @@
 
 #include "tests/run_suite.h"
 
+#include "client/annotation/history_name.h"
 #include "gateway/store/condition.h"
 #include "gateway/store/content.h"
-#include "gateway/store/history_name.h"
 #include "gateway/store/key.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))

@@ -19,15 +19,22 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "gateway/protocol/request.h"
+/* The index is BUCKET/HISTORY_PARENT/HISTORY_DIRECTORY. */
+#define HISTORY_PARENT    ".gabion-s3"
+#define HISTORY_DIRECTORY "versions"
+
+#define HISTORY_KEY_SIZE_MAX 1024u
+
+/* A code ends with these. */
+#define HISTORY_POSITION_DIGITS 16u
 
 #define HISTORY_NAME_PIECE 200u
 
 /* The most directories in the path of an entry. */
-#define HISTORY_NAME_DEPTH_MAX (2 * S3_KEY_SIZE_MAX / HISTORY_NAME_PIECE)
+#define HISTORY_NAME_DEPTH_MAX (2 * HISTORY_KEY_SIZE_MAX / HISTORY_NAME_PIECE)
 
 /* Has room for a code, a path or the name of any file at the greatest depth. */
-#define HISTORY_NAME_SIZE (2 * S3_KEY_SIZE_MAX + 512u)
+#define HISTORY_NAME_SIZE (2 * HISTORY_KEY_SIZE_MAX + 512u)
 
 /* Escape a key, or the start of one. Of a string that is too long for a key,
  * only so much is used that its order among keys stays the same. Returns the
@@ -52,11 +59,11 @@ size_t history_name_first_length(const char *code);
 
 /* Decode a code. Returns false if history_name_code() cannot have made it. */
 bool history_name_parse(const char *code,
-                        char ret_key[S3_KEY_SIZE_MAX + 1],
+                        char ret_key[HISTORY_KEY_SIZE_MAX + 1],
                         uint64_t *ret_position);
 
 /* As history_name_parse(), for the first `length` bytes of a path. */
 bool history_name_parse_path(const char *path,
                              size_t length,
-                             char ret_key[S3_KEY_SIZE_MAX + 1],
+                             char ret_key[HISTORY_KEY_SIZE_MAX + 1],
                              uint64_t *ret_position);

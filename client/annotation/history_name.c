@@ -1,4 +1,4 @@
-#include "gateway/store/history_name.h"
+#include "client/annotation/history_name.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -7,12 +7,11 @@
 
 #include "cluster/meta/history_escape.h"
 
-#define KEY_END         ' '
-#define POSITION_DIGITS 16u
+#define KEY_END ' '
 
 char *history_name_escape(const char *key, char ret_code[HISTORY_NAME_SIZE])
 {
-    for (size_t i = 0; i <= S3_KEY_SIZE_MAX && key[i] != '\0'; i++) {
+    for (size_t i = 0; i <= HISTORY_KEY_SIZE_MAX && key[i] != '\0'; i++) {
         ret_code = history_escape(key[i], ret_code);
     }
     *ret_code = '\0';
@@ -31,8 +30,9 @@ void history_name_code(const char *key,
                        uint64_t position,
                        char ret_code[HISTORY_NAME_SIZE])
 {
-    (void)snprintf(history_name_escape(key, ret_code), POSITION_DIGITS + 2,
-                   "%c%016" PRIx64, KEY_END, ~position);
+    (void)snprintf(history_name_escape(key, ret_code),
+                   HISTORY_POSITION_DIGITS + 2, "%c%016" PRIx64, KEY_END,
+                   ~position);
 }
 
 size_t history_name_first_length(const char *code)
@@ -63,7 +63,7 @@ void history_name_path(const char *key,
 }
 
 bool history_name_parse(const char *code,
-                        char ret_key[S3_KEY_SIZE_MAX + 1],
+                        char ret_key[HISTORY_KEY_SIZE_MAX + 1],
                         uint64_t *ret_position)
 {
     const char *end = strchr(code, KEY_END);
@@ -73,7 +73,7 @@ bool history_name_parse(const char *code,
     if (end == NULL) {
         return false;
     }
-    for (const char *c = code; c < end && length < S3_KEY_SIZE_MAX; c++) {
+    for (const char *c = code; c < end && length < HISTORY_KEY_SIZE_MAX; c++) {
         if (*c == HISTORY_LOW_ESCAPE) {
             ret_key[length++] = (char)(*++c - HISTORY_LOW_SHIFT);
         } else if (*c == HISTORY_SLASH_ESCAPE) {
@@ -91,7 +91,7 @@ bool history_name_parse(const char *code,
 
 bool history_name_parse_path(const char *path,
                              size_t length,
-                             char ret_key[S3_KEY_SIZE_MAX + 1],
+                             char ret_key[HISTORY_KEY_SIZE_MAX + 1],
                              uint64_t *ret_position)
 {
     char code[HISTORY_NAME_SIZE] = "";
