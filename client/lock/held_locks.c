@@ -98,7 +98,9 @@ int held_submit(struct file_locks *locks,
     ret_view->session = op.session;
     attr = session_result_attr(&result, lock->ino);
     if (rc == 0 && lock->type != FILE_LOCK_NONE) {
-        rc = attr != NULL ? 0 : -EPROTO;
+        /* Those of a directory are blank while a transaction changes it. */
+        rc = result.op != NULL && result.op->n_attr > 0 ? 0 : -EPROTO;
+        ret_view->attr.ino = 0;
     }
     if (rc == 0 && attr != NULL) {
         ret_view->attr = *attr;
