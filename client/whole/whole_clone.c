@@ -74,15 +74,11 @@ static bool is_remote(const struct fs_draft *draft,
            meta_client_slot_shard(meta, draft->slot);
 }
 
-/* Whether the source is durable, and in the draft's realm. The shard
- * compares the policies. A mount of 0.5.0 or earlier commits its data before it
- * syncs it, so only a file that is unchanged since it was published is known to
- * be durable. */
+/* The shard compares the policies. */
 static bool may_share(const struct fs_draft *draft,
                       const struct fs_range *range)
 {
-    return range->content_version == FS_CONTENT_PUBLISHED &&
-           ino_realm(range->ino) == ino_realm(draft->directory) &&
+    return ino_realm(range->ino) == ino_realm(draft->directory) &&
            (range->length >= BORROW_LENGTH_MIN || !is_remote(draft, range));
 }
 

@@ -262,8 +262,7 @@ START_TEST(a_file_of_another_shard_is_shared_and_outlived)
 }
 END_TEST
 
-/* The mount may not have synced its objects, and may never do so. */
-START_TEST(data_that_a_mount_has_written_is_not_shared)
+START_TEST(data_that_a_mount_has_written_is_shared)
 {
     struct fs_range range = all_of(put(at("source"), 1, SHORT_SIZE));
     struct fs_draft *draft;
@@ -278,7 +277,7 @@ START_TEST(data_that_a_mount_has_written_is_not_shared)
     OK(publish(draft, at("f"), ABSENT, &info));
     fs_draft_free(draft);
 
-    ck_assert(!is_stored_in(info.ino, storage_of(range.ino)));
+    ck_assert(is_stored_in(info.ino, storage_of(range.ino)));
     expect_file(at("f"), 2, SHORT_SIZE);
 }
 END_TEST
@@ -616,7 +615,7 @@ int main(void)
                    an_idle_draft_is_committed_and_kept_until_it_is_freed);
     tcase_add_test(calls, ranges_are_shared_where_possible_and_else_copied);
     tcase_add_test(calls, a_file_of_another_shard_is_shared_and_outlived);
-    tcase_add_test(calls, data_that_a_mount_has_written_is_not_shared);
+    tcase_add_test(calls, data_that_a_mount_has_written_is_shared);
     tcase_add_loop_test(
         calls, a_long_stream_has_larger_blocks_unless_compressed, 0, 3);
     tcase_add_test(calls, thousands_of_ranges_make_one_file);
