@@ -19,7 +19,7 @@ uint64_t version_id_hash_key(const char *key)
 
 struct object_claim version_id_claim(const Gabion__S3__Object *record,
                                      struct record_bytes file,
-                                     bool is_directory)
+                                     mode_t mode)
 {
     const struct record_bytes origin = record_origin(record, file);
     /* Every upload has a Content-Type. */
@@ -32,13 +32,14 @@ struct object_claim version_id_claim(const Gabion__S3__Object *record,
         .key_hash = record->key_hash,
         .derived = version_id_hash_origin(origin) | OBJECT_VERSION_DERIVED,
         .is_intact =
-            is_directory || record_is_intact(record, file.content_version),
+            S_ISDIR(mode) || record_is_intact(record, file.content_version),
         .is_delete_marker = record->is_delete_marker,
         .is_old_upload = is_old && is_upload &&
                          origin.content_version == RECORD_PUBLISHED_VERSION,
-        .is_old_entry = is_old && (record->version == 0 ||
-                                   (!is_upload && !record->is_delete_marker &&
-                                    record->content_version == 0)),
+        .is_old_entry =
+            is_old && (mode & VERSION_ID_UNRECORDED) == 0 &&
+            (record->version == 0 || (!is_upload && !record->is_delete_marker &&
+                                      record->content_version == 0)),
     };
 }
 

@@ -7,11 +7,16 @@
 #pragma once
 
 #include <stdint.h>
+#include <sys/stat.h>
 
 #include "client/annotation/record.h"
 
 /* The bit that is set in derived version ids. */
 #define OBJECT_VERSION_DERIVED (UINT64_C(1) << 63)
+
+/* The bit of the mode that gives a file without a record a derived id in the
+ * history, where it would otherwise be the null version. */
+#define VERSION_ID_UNRECORDED S_ISVTX
 
 /* What version_id_at() needs to know of a file and its record. */
 struct object_claim {
@@ -38,7 +43,7 @@ uint64_t version_id_hash_key(const char *key);
 
 struct object_claim version_id_claim(const Gabion__S3__Object *record,
                                      struct record_bytes file,
-                                     bool is_directory);
+                                     mode_t mode);
 
 /* Returns 0 for the null version. */
 uint64_t version_id_at(const struct object_claim *claim,

@@ -166,7 +166,7 @@ void object_describe_record(const struct fs_info *info,
     const struct record_bytes file = { info->ino, info->content_version };
     const struct record_bytes origin = record_origin(record, file);
     const struct object_claim claim =
-        version_id_claim(record, file, S_ISDIR(info->mode));
+        version_id_claim(record, file, info->mode);
     const Gabion__S3__Content *content =
         claim.is_intact ? record->content : &no_content;
     bool is_folder = S_ISDIR(info->mode);
