@@ -2,5 +2,6 @@ client_sources += files(
   'history_name.c',
   'portable.c',
   'record.c',
+  'scratch_name.c',
   'version_id.c',
 )

@@ -18,6 +18,7 @@
 #include "client/api/mount_overlap.h"
 #include "client/cluster/restrictions.h"
 #include "client/fs/fs_impl.h"
+#include "client/inode/inode_bucket.h"
 #include "client/inode/inode_handover.h"
 #include "client/inode/inode_pages.h"
 #include "client/name/inspect_cache.h"
@@ -273,6 +274,7 @@ static int open_files(struct client *client)
 
 static int find_root(struct client *client, struct errmsg *msg)
 {
+    bool has_annotation = false; /* a directory on the path */
     struct restrictions restrictions;
     int rc = restrictions_find(&client->config, client->identity, client->map,
                                &restrictions, msg);
@@ -300,6 +302,7 @@ static int find_root(struct client *client, struct errmsg *msg)
             rc = -ENOTDIR;
         }
         ino = rc == 0 ? attr.ino : ino;
+        has_annotation |= attr.has_annotation;
         client->root_depth++;
     }
     if (rc != 0 && msg->text[0] == '\0') {
@@ -312,7 +315,11 @@ static int find_root(struct client *client, struct errmsg *msg)
     }
     client->root = ino;
     free(path);
-    return rc != 0 ? rc : inode_get(client->inodes, ino, &client->root_inode);
+    rc = rc != 0 ? rc : inode_get(client->inodes, ino, &client->root_inode);
+    if (rc == 0 && has_annotation && ino != restrictions.ino) {
+        inode_bucket_expect_above(client->root_inode);
+    }
+    return rc;
 }
 
 static int load_root(struct client *client, const Gabion__SavedRoot *saved)

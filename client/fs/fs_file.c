@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 
+#include "client/api/fs_versions.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
 #include "client/inode/inode_pages.h"
@@ -134,11 +135,13 @@ int fs_open(const struct fs_caller *caller,
     struct file *changed = NULL;
     int rc = 0;
 
-    if ((flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY &&
-        meta_client_is_mirrored(caller->client->meta, ino)) {
-        return -EROFS;
+    if ((flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY) {
+        rc =
+            meta_client_is_mirrored(caller->client->meta, ino)
+                ? -EROFS
+                : fs_versions_keep(caller->client, ino, (flags & O_TRUNC) != 0);
     }
-    if ((flags & O_TRUNC) != 0) {
+    if (rc == 0 && (flags & O_TRUNC) != 0) {
         rc = fs_change_begin(caller->client, ino, NULL, &changed);
     }
     if (rc == 0) {

@@ -161,6 +161,14 @@ struct inode_term {
     struct worker *waiter CACHED; /* borrowed: see inode_table_suspend_term() */
 };
 
+/* See inode_bucket.h. */
+struct inode_bucket {
+    inode_stamp stamp CACHED; /* of the request behind `kind` */
+    uint8_t kind CACHED;      /* enum bucket_kind */
+    bool was_owned CACHED;    /* otherwise a shared lease covers `kind` */
+    bool may_be_above HINT;
+};
+
 /* Guarded by the table's lock, except `table` and `ino`, which never change. */
 struct inode {
     struct inode_table *table REBUILT; /* borrowed */
@@ -211,6 +219,7 @@ struct inode {
     int64_t read_ns TRANSIENT;      /* see atime_writer.c */
     int64_t opened_ns HINT; /* see atime_writer_expect_read(); 0: none */
     struct inode_use use HINT;
+    struct inode_bucket bucket CACHED;
     /* Among unconfirmed orphans, from 1; 0: none. */
     uint64_t unconfirmed_number HINT;
     int64_t edited_ns HINT; /* see struct inode_info */

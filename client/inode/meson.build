@@ -4,6 +4,7 @@ client_sources += files(
   'file_meta.c',
   'file_meta_commit.c',
   'inode.c',
+  'inode_bucket.c',
   'inode_file.c',
   'inode_handover.c',
   'inode_lease.c',

@@ -8,6 +8,7 @@
 #include "fusefs/ops/ops.h"
 
 #include "client/api/fs_outage.h"
+#include "client/api/fs_versions.h"
 
 static_assert(FS_SET_MODE == FUSE_SET_ATTR_MODE &&
                   FS_SET_UID == FUSE_SET_ATTR_UID &&
@@ -132,7 +133,10 @@ static void serve_setattr(const void *argument)
     if (set.valid == 0) {
         complete_empty(&caller, &set);
     }
-    rc = fs_setattr(&caller, request->ino, &set, &attr);
+    rc = truncates && set.file == NULL
+             ? fs_versions_keep(caller.client, request->ino, set.size == 0)
+             : 0;
+    rc = rc != 0 ? rc : fs_setattr(&caller, request->ino, &set, &attr);
     if (truncates && (rc != 0 || request->is_alias)) {
         fs_cache_miss_truncation(caller.client, request->ino);
     }

@@ -10,6 +10,7 @@
 #include "fusefs/ops/snapdir.h"
 
 #include "client/api/fs_known.h"
+#include "client/api/fs_versions.h"
 
 static void forget(struct client *client, fuse_ino_t node, uint64_t n)
 {
@@ -241,10 +242,12 @@ static void remove_name(fuse_req_t req,
                         bool is_directory)
 {
     struct client *client = ops_begin(req);
-    int rc = ops_is_snapshot(req, parent)
-                 ? -EROFS
-                 : fs_remove(client, fuse_req_ctx(req)->pid,
-                             ops_ino(client, parent), name, is_directory);
+    const pid_t pid = fuse_req_ctx(req)->pid;
+    int rc =
+        ops_is_snapshot(req, parent) ? -EROFS
+        : is_directory
+            ? fs_remove(client, pid, ops_ino(client, parent), name, true)
+            : fs_versions_unlink(client, pid, ops_ino(client, parent), name);
 
     ops_reply_error(req, note_change(req, parent, name, rc));
 }
@@ -272,8 +275,9 @@ void ops_rename(fuse_req_t req,
     caller.renames_in_alias = alias_is(parent) || alias_is(new_parent);
     rc = ops_is_snapshot(req, parent) || ops_is_snapshot(req, new_parent)
              ? -EROFS
-             : fs_rename(&caller, ops_ino(caller.client, parent), name,
-                         ops_ino(caller.client, new_parent), new_name, flags);
+             : fs_versions_rename(&caller, ops_ino(caller.client, parent), name,
+                                  ops_ino(caller.client, new_parent), new_name,
+                                  flags);
 
     if (note_change(req, parent, name, rc) ==
         0) { /* a directory has a new ctime */

@@ -178,15 +178,15 @@ int history_edit_update_copy(struct change *change, uint64_t ino)
     struct fs_info file, copy;
     int rc;
 
-    if (!change->current->info.is_retained) {
-        return 0; /* a mount may have made it, with any record */
-    }
     rc = renew_annotation(change, change->current, &file, &annotation);
     if (rc != 0) {
         return rc;
     }
     rc = fs_whole_stat(client, ino, &copy);
     annotation_adopt(&change->arena, &copy);
+    if (copy.is_retained && !file.is_retained) {
+        return 0; /* a mount may have made the file, with any record */
+    }
     annotation->object->content_version = copy.content_version;
     return rc != 0 ? rc
                    : annotation_replace(client, &copy, annotation, file.mode);

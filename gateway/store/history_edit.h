@@ -40,7 +40,7 @@ MUST_CHECK int history_edit_record_version(struct change *change,
                                            const struct object *object);
 
 /* Give the current version's tags and grants to its copy in the history, which
- * is locked and so cannot be replaced. */
+ * is locked, or which a mount has made because it may change the file. */
 MUST_CHECK int history_edit_update_copy(struct change *change, uint64_t ino);
 
 /* Give a file another name. A directory to which a client is confined is a

@@ -145,6 +145,18 @@ static int remove_former_entry(struct change *change)
     return rc == -ENOENT ? 0 : rc;
 }
 
+/* Whether the current version's copy in the history cannot be replaced, or must
+ * not be: a mount that has made it may have the file open for writing. A locked
+ * file cannot change, and needs an entry that is locked too. */
+static bool stays_a_copy(const struct object *current,
+                         const struct fs_info *copy)
+{
+    return copy->is_retained ||
+           (!fs_retention_is_set(&current->info.retention) &&
+            ino_realm(copy->ino) == ino_realm(current->info.ino) &&
+            copy->policy == current->info.policy);
+}
+
 /* Link the current file, if any, into the history as its newest entry.
  * `*ret_next` is a new version id above all positions. */
 static int archive(struct change *change,
@@ -164,7 +176,7 @@ static int archive(struct change *change,
         return 0;
     }
     if (newest != NULL && is_current(change, newest) &&
-        newest->object.info.is_retained) {
+        stays_a_copy(current, &newest->object.info)) {
         return history_edit_update_copy(change, newest->object.info.ino);
     }
     if (newest != NULL && position > highest && position != current->version) {
@@ -199,6 +211,10 @@ int versioning_begin_put(struct change *change,
 
     if (rc == 0 && keeps_current) {
         rc = archive(change, newest, &next);
+    }
+    if (rc == 0 &&
+        newest == NULL) { /* an older release has enabled versioning */
+        rc = bucket_begin_history(change->store, change->bucket);
     }
     record->version = is_enabled(change) && promised == 0 ? next : promised;
     record->replaces_null = !has_id;

@@ -33,6 +33,7 @@ class File:
     """An inode. Its data is None in a delete marker. Its id and ETag are None until seen."""
     data: bytes
     is_encrypted: bool = False
+    is_recorded: bool = False  # a gateway has stored its id
     id: str = None
     etag: str = None
     metadata: dict = dataclasses.field(default_factory=dict)
@@ -71,6 +72,7 @@ class Model(s3test.TestCase):
     def link(self, key, file):
         """What the file becomes when it enters or leaves the history."""
         file.is_encrypted |= is_protected(key)
+        file.is_recorded = True
         return copy.copy(file) if is_confined(key) else file
 
     def archive(self, key):
@@ -83,7 +85,7 @@ class Model(s3test.TestCase):
         self.assertNotIn(reply["VersionId"], self.meanings)
         self.assertEqual("ServerSideEncryption" in reply, file.is_encrypted)
         self.archive(key)
-        file.id = reply["VersionId"]
+        file.id, file.is_recorded = reply["VersionId"], True
         self.current[key] = file
 
     def choose_encryption(self, key, is_needed=False):
@@ -135,6 +137,7 @@ class Model(s3test.TestCase):
     def tag(self, key):
         if file := self.current.get(key):
             file.tags = [{"Key": "n", "Value": str(self.random.random())}]
+            file.is_recorded |= not file.data
             self.s3.put_object_tagging(Bucket=self.bucket, Key=key, Tagging={"TagSet": file.tags})
 
     # Operations on the mount
@@ -144,7 +147,13 @@ class Model(s3test.TestCase):
         path.parent.mkdir(parents=True, exist_ok=True)
         return path
 
+    def keep(self, key, is_moved=False):
+        file = self.current.get(key)
+        if file and (file.is_recorded or (file.data and not is_moved)):
+            self.history[key] = [self.link(key, copy.copy(file)), *self.versions(key)[1:]]
+
     def replace(self, key):
+        self.keep(key)
         file = self.current[key] = File(self.new_data(is_protected(key)), is_protected(key))
         path = self.make_path(key)
         path.with_suffix(".new").write_bytes(file.data)
@@ -154,11 +163,12 @@ class Model(s3test.TestCase):
         if not (file := self.current.get(key)):
             return
         data = self.new_data(file.is_encrypted) + b"!"
+        self.keep(key)
         mode = self.random.choice(["wb", "ab", "r+b"])
         with open(self.directory / key, mode) as stream:
             stream.write(data)
         file.data = {"wb": data, "ab": file.data + data, "r+b": data + file.data[len(data):]}[mode]
-        file.id, file.etag, file.metadata = None, None, {}
+        file.id, file.etag, file.metadata, file.is_recorded = None, None, {}, False
 
     def move(self, key):
         """A file that returns from behind a delete marker undoes it; the model omits that."""
@@ -168,10 +178,13 @@ class Model(s3test.TestCase):
                    and all(file.id != other.id for other in self.versions(key))]
         if sources:
             source = self.random.choice(sources)
+            self.keep(source, is_moved=True)
+            self.keep(key)
             (self.directory / source).rename(self.make_path(key))
             self.current[key] = self.current.pop(source)
 
     def remove(self, key):
+        self.keep(key)
         if self.current.pop(key, None):
             (self.directory / key).unlink()
 

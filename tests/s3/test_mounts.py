@@ -1,6 +1,9 @@
 """Objects and directories that a mount changes or shares."""
+import errno
 import json
+import mmap
 import os
+import random
 import unittest
 
 import s3test
@@ -51,13 +54,12 @@ class Edits(s3test.TestCase):
             self.put(key, key.encode())
         self.enable_versioning()
         (self.directory / "edited").write_bytes(b"new")
-        with self.assertFails(404, "NoSuchVersion"):
-            self.get("edited", VersionId="null")
+        self.assertEqual(self.get("edited", VersionId="null"), b"edited")
         self.put("kept")
         (self.directory / "source").rename(self.directory / "kept")
         self.assertEqual(self.get("kept", VersionId="null"), b"kept")
         self.put("kept", b"last")
-        self.assertEqual(self.bodies("kept"), [b"last", b"source", b"kept"])
+        self.assertEqual(self.bodies("kept"), [b"last", b"source", b"", b"kept"])
 
     def test_an_old_version_that_a_mount_brings_back_is_the_newest(self):
         self.enable_versioning()
@@ -66,12 +68,109 @@ class Edits(s3test.TestCase):
         for body in b"2", b"3", b"replaced":
             self.put("k", body)
         (self.directory / "saved").rename(self.directory / "k")
-        self.assertEqual(self.bodies("k"), [b"1", b"3", b"2"])
+        self.assertEqual(self.bodies("k"), [b"1", b"replaced", b"3", b"2"])
         last = self.put("k", b"4")["VersionId"]
-        self.assertEqual(self.bodies("k"), [b"4", b"1", b"3", b"2"])
-        for version, uncovered in (last, b"1"), (first, b"3"):
+        self.assertEqual(self.bodies("k"), [b"4", b"1", b"replaced", b"3", b"2"])
+        for version, uncovered in (last, b"1"), (first, b"replaced"):
             self.s3.delete_object(Bucket=self.bucket, Key="k", VersionId=version)
             self.assertEqual(self.get("k"), uncovered)
+
+    def test_every_way_to_replace_a_version_keeps_it_once(self):
+        def store(path):
+            with path.open("r+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+                pages[:3] = b"new"
+
+        def write_in_steps(path):
+            with path.open("r+b", buffering=0) as file:
+                for size in 1, 2:
+                    file.write(b"new")
+                    os.fsync(file.fileno())
+                    file.truncate(size)
+
+        def copy_range(path):
+            with source.open("rb") as origin, path.open("r+b") as file:
+                os.copy_file_range(origin.fileno(), file.fileno(), 3)
+
+        def save_as_editor(path):
+            backup = path.rename(f"{path}~")
+            path.write_bytes(b"new")
+            backup.unlink()
+
+        def command(*words):
+            return lambda path: run(*words, path)
+
+        source = self.directory / "source"
+        source.write_bytes(b"new")
+        ways = {"trunc": lambda path: path.write_bytes(b"new"), "mmap": store,
+                "steps": write_in_steps, "range": copy_range, "editor": save_as_editor,
+                "append": command("sh", "-c", 'echo new >>"$0"'),
+                "truncate": lambda path: os.truncate(path, 1),
+                "punch": command("fallocate", "-p", "-l", "4096"),
+                "cp": command("cp", source), "install": command("install", source),
+                "rsync": command("rsync", "-a", source), "sed": command("sed", "-i", "1d"),
+                "inplace": command("rsync", "-a", "--inplace", source),
+                "k" * 250: lambda path: path.write_bytes(b"new")}
+        self.enable_versioning()
+        body = b"line\n" + random.randbytes(70_000)
+        for name, replace in ways.items():
+            for key in f"uploaded/{name}/k", f"written/{name}/k":
+                with self.subTest(key):
+                    if key.startswith("uploaded"):
+                        self.put(key, body, Metadata={"a": "b"}, Tagging="t=1")
+                    else:
+                        (self.directory / key).parent.mkdir(parents=True)
+                        (self.directory / key).write_bytes(body)
+                    old = self.second.head_object(Bucket=self.bucket, Key=key)
+                    replace(self.directory / key)
+                    kept = self.second.head_object(Bucket=self.bucket, Key=key,
+                                                   VersionId=old["VersionId"])
+                    self.assertEqual(kept | {"ResponseMetadata": 0}, old | {"ResponseMetadata": 0})
+                    self.assertTrue(self.bodies(key) == [(self.directory / key).read_bytes(), body])
+
+    def test_an_open_adds_no_version_and_protects_the_one_that_it_has_found(self):
+        self.enable_versioning()
+        self.put("k", b"1")
+        with (self.directory / "k").open("r+b", buffering=0) as file:
+            self.assertEqual(self.bodies("k"), [b"1"])
+            self.put("k", b"2")
+            file.write(b"late")
+        self.assertEqual(self.bodies("k"), [b"2", b"1"])
+
+    def test_a_removal_keeps_the_version_but_not_the_bucket(self):
+        self.enable_versioning()
+        for key in "a", "z/z":
+            self.put(key, b"1")
+        (self.directory / "a").unlink()
+        self.assertEqual([self.keys(), self.bodies("a")], [["z/z"], [b"1"]])
+        run("rm", "-r", self.directory)
+
+    def test_suspended_versioning_keeps_only_versions_with_an_id(self):
+        self.enable_versioning()
+        self.put("k", b"1")
+        self.s3.put_bucket_versioning(Bucket=self.bucket,
+                                      VersioningConfiguration={"Status": "Suspended"})
+        self.put("null", b"1")
+        for key in "k", "null":
+            for body in b"2", b"3":
+                (self.directory / key).write_bytes(body)
+        self.assertEqual([self.bodies("k"), self.bodies("null")], [[b"3", b"1"], [b"3"]])
+
+    def test_a_version_that_exceeds_the_quota_is_not_edited(self):
+        self.enable_versioning()
+        self.put("k", bytes(MIB))
+        s3test.gabion("quota", "set", self.directory, "--bytes", "1500K")
+        self.addCleanup(s3test.gabion, "quota", "remove", self.directory)
+
+        def is_refused():
+            try:
+                with (self.directory / "k").open("r+b") as file:
+                    file.write(b"x")
+            except OSError as error:
+                return error.errno == errno.EDQUOT
+
+        s3test.wait_until(is_refused, "the mount knows the quota")
+        (self.directory / "k").unlink()
+        self.assertTrue(self.bodies("k")[-1] == bytes(MIB))
 
 
 class Directories(s3test.TestCase):

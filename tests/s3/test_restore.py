@@ -208,8 +208,9 @@ class Restore(s3test.TestCase):
             self.second.head_object(Bucket=self.bucket, Key="k", VersionId=version)
             saved.write_bytes(bytes(size - 1) + b"x")
             run("cp", "-a", saved, path)
-            with self.assertFails(404, "NoSuchVersion"):
-                self.get("k", VersionId=version)
+            self.assertNotEqual(self.second.head_object(Bucket=self.bucket, Key="k")["VersionId"],
+                                version)
+            self.assertTrue(self.get("k", VersionId=version) == bytes(size))
 
     def test_a_restored_copy_of_a_locked_version_can_be_locked_and_replaced(self):
         self.bucket = self.new_bucket(ObjectLockEnabledForBucket=True)

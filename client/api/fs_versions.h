@@ -1,0 +1,35 @@
+/* Keeping the S3 versions that a mount replaces.
+ *
+ * Before a file in a bucket with versioning is changed or loses its key, the
+ * client copies it into the bucket's history (gateway/store/history.h). The
+ * copy shares the file's data, and has its version id and record. Gateways hide
+ * it for as long as the key has that version, so a change that fails or never
+ * comes adds no version. No gateway takes part.
+ *
+ * fs_open() does this for each open for writing, which covers all changes
+ * through the handle, and through its mappings. A file outside all buckets
+ * costs no RPC.
+ *
+ * If the copy fails, so does the call. Additional errors: -EDQUOT a change that
+ * frees nothing; those of client/api/fs_whole.h */
+#pragma once
+
+#include "client/api/fs.h"
+
+/* Call before the file is written through a new handle, or truncated by its
+ * name. Errors: -ESTALE a gateway has replaced it: look up the name again */
+MUST_CHECK int fs_versions_keep(struct client *client,
+                                uint64_t ino,
+                                bool is_emptied);
+
+/* fs_remove() of a non-directory, and fs_rename(). */
+MUST_CHECK int fs_versions_unlink(struct client *client,
+                                  pid_t pid,
+                                  uint64_t parent,
+                                  const char *name);
+MUST_CHECK int fs_versions_rename(const struct fs_caller *caller,
+                                  uint64_t parent,
+                                  const char *name,
+                                  uint64_t new_parent,
+                                  const char *new_name,
+                                  unsigned flags);

@@ -1,0 +1,5 @@
+client_sources += files(
+  'version_copy.c',
+  'version_key.c',
+  'versions.c',
+)
