@@ -8,6 +8,7 @@
 #include "client/api/fs_whole.h"
 #include "gateway/auth/users.h"
 #include "gateway/bucket/first_buckets.h"
+#include "gateway/events/default_lock.h"
 #include "gateway/events/webhook_notifier.h"
 #include "gateway/lifecycle/lifecycle.h"
 #include "gateway/memory.h"
@@ -90,6 +91,9 @@ int backend_new(const struct gateway_options *options,
                              &backend->lifecycle);
     }
     if (rc == 0) {
+        rc = default_lock_start(backend->store, &backend->default_lock);
+    }
+    if (rc == 0) {
         rc = notifier_start(backend->store, backend->users, options->region,
                             &options->webhooks, &backend->notifier);
     }
@@ -112,6 +116,7 @@ void backend_free(struct backend *backend)
 {
     if (backend != NULL) {
         notifier_stop(backend->notifier);
+        default_lock_stop(backend->default_lock);
         lifecycle_stop(backend->lifecycle);
         upload_expiry_stop(backend->expiry);
         store_free(backend->store);

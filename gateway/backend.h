@@ -14,6 +14,7 @@ struct backend {
     struct store *store;
     struct upload_expiry *expiry;
     struct lifecycle *lifecycle;
+    struct default_lock *default_lock;
     struct notifier *notifier;
     struct issuers *issuers;
     struct client_load *load; /* of the S3 requests */

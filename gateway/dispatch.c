@@ -34,8 +34,7 @@ static s3_handler *const handlers[S3_OP_COUNT] = {
     [S3_OP_PUT_BUCKET_VERSIONING] = handle_put_bucket_versioning,
     [S3_OP_GET_OBJECT_LOCK_CONFIGURATION] =
         handle_get_object_lock_configuration,
-    [S3_OP_PUT_OBJECT_LOCK_CONFIGURATION] =
-        handle_put_object_lock_configuration,
+    [S3_OP_PUT_OBJECT_LOCK_CONFIGURATION] = handle_put_object_lock_with_mounts,
     [S3_OP_GET_BUCKET_NOTIFICATION] = handle_get_bucket_notification,
     [S3_OP_PUT_BUCKET_NOTIFICATION] = handle_put_bucket_notification,
     [S3_OP_GET_BUCKET_LIFECYCLE] = handle_get_bucket_lifecycle,

@@ -8,3 +8,6 @@ s3_handler handle_put_bucket_notification;
 
 /* DeleteBucket, which keeps the rules for the events that still wait. */
 s3_handler handle_delete_bucket_with_events;
+
+/* PutObjectLockConfiguration, which also covers mounts (default_lock.h). */
+s3_handler handle_put_object_lock_with_mounts;

@@ -1,7 +1,9 @@
 gateway_sources += files(
   'announce.c',
+  'closed_files.c',
   'configuration.c',
   'courier.c',
+  'default_lock.c',
   'delivery.c',
   'event_rules.c',
   'former_rules.c',

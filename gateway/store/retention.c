@@ -1,5 +1,6 @@
 #include "gateway/store/retention.h"
 
+#include <assert.h>
 #include <string.h>
 #include <time.h>
 
@@ -70,13 +71,34 @@ static int64_t end_of_default_ms(const Gabion__S3__ObjectLock *lock,
            now_ns % NS_PER_S / (NS_PER_S / MS_PER_S);
 }
 
+bool retention_has_default(const Gabion__S3__Bucket *settings)
+{
+    return settings->object_lock != NULL &&
+           settings->object_lock->mode != FS_RETENTION_NONE;
+}
+
+enum s3_error retention_get_default(struct s3_request *request,
+                                    struct fs_retention *retention)
+{
+    const Gabion__S3__ObjectLock *lock = request->bucket->settings->object_lock;
+    int64_t now_ns;
+
+    assert(retention_has_default(request->bucket->settings));
+    if (fs_agreed_time_cached(request->store->client, &now_ns) != 0) {
+        return s3_fail(request, S3_SERVICE_UNAVAILABLE,
+                       "The default retention cannot begin, because the nodes "
+                       "do not agree on the time.");
+    }
+    retention->mode = lock->mode;
+    retention->until_ms = end_of_default_ms(lock, now_ns);
+    return S3_OK;
+}
+
 enum s3_error retention_complete_put(struct s3_request *request,
                                      struct put *put)
 {
-    const Gabion__S3__ObjectLock *lock = request->bucket->settings->object_lock;
-    bool has_default = lock != NULL && lock->mode != FS_RETENTION_NONE;
+    bool has_default = retention_has_default(request->bucket->settings);
     bool has_period = put->retention.mode != FS_RETENTION_NONE;
-    int64_t now_ns;
 
     if (key_is_folder(put->key)) {
         bool needs_lock = has_period || put->retention.hold == FS_HOLD_ON ||
@@ -84,17 +106,9 @@ enum s3_error retention_complete_put(struct s3_request *request,
 
         return needs_lock ? refuse_folder(request) : S3_OK;
     }
-    if (has_period || !has_default) {
-        return S3_OK;
-    }
-    if (fs_agreed_time_cached(request->store->client, &now_ns) != 0) {
-        return s3_fail(request, S3_SERVICE_UNAVAILABLE,
-                       "The default retention cannot begin, because the nodes "
-                       "do not agree on the time.");
-    }
-    put->retention.mode = lock->mode;
-    put->retention.until_ms = end_of_default_ms(lock, now_ns);
-    return S3_OK;
+    return has_period || !has_default
+               ? S3_OK
+               : retention_get_default(request, &put->retention);
 }
 
 /* Pin the subdirectory `name` of `*ino`, and replace `*ino` with it. A mount

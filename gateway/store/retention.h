@@ -19,6 +19,14 @@ MUST_CHECK enum s3_error retention_change(struct s3_request *request,
                                           const struct object *object,
                                           const struct fs_retain *change);
 
+bool retention_has_default(const Gabion__S3__Bucket *settings);
+
+/* Set the mode and the end of the default retention of `request->bucket`, which
+ * has one, for a period that begins now.
+ * Errors: S3_SERVICE_UNAVAILABLE the nodes do not agree on the time */
+MUST_CHECK enum s3_error retention_get_default(struct s3_request *request,
+                                               struct fs_retention *retention);
+
 /* The rest is private to gateway/store/. */
 struct change;
 

@@ -232,6 +232,35 @@ class Mount(LockTestCase):
         self.assertSurvivesRemoval()
         self.assertTrue(self.get("a/b/key") == body)
 
+    def await_default(self, *keys):
+        wait_until(lambda: all("ObjectLockMode" in self.head(key) for key in keys),
+                   f"{keys} are locked")
+
+    def test_the_default_begins_at_the_close_under_a_final_name(self):
+        source, outside = self.temporary_directory(), self.new_bucket()
+        (source / "sub").mkdir()
+        (source / "sub/file").write_bytes(b"data")
+        (self.directory / "earlier").write_bytes(b"data")
+        run("sync", self.directory / "earlier")
+        self.set_default(Mode="GOVERNANCE", Days=2)
+        (self.directory / ".late.Ab3dE9").write_bytes(b"data")
+        with (self.directory / "open").open("wb", buffering=0) as file:
+            file.write(b"1")
+            os.fsync(file.fileno())
+            for key in "upload", "tree/upload":
+                self.s3.put_object(Bucket=outside, Key=key)
+                name = key.split("/")[0]
+                (s3test.MOUNTED_BUCKETS / outside / name).rename(self.directory / name)
+            run("rsync", "-a", f"{source}/", self.directory / "rsync")
+            self.await_default("upload", "tree/upload", "rsync/sub/file")
+            file.write(b"2")
+        (self.directory / ".late.Ab3dE9").rename(self.directory / "late")
+        self.await_default("open", "late")
+        self.assertEqual(self.get("open"), b"12")
+        self.assertEqual((self.head("late")["ObjectLockRetainUntilDate"] - after(hours=1)).days, 1)
+        self.assertImmutable(self.directory / "rsync/sub/file")
+        self.assertNotIn("ObjectLockMode", self.head("earlier"))
+
     def test_a_file_that_a_mount_has_leased_and_open_is_locked(self):
         """The mount spreads these directories over the shards."""
         for name in "abcd":

@@ -1,0 +1,350 @@
+#include "gateway/events/closed_files.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "cluster/meta/temporary_name.h"
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/wire.h"
+
+#include "client/annotation/scratch_name.h"
+#include "gateway/bucket/key_walk.h"
+#include "gateway/http/text.h"
+#include "gateway/protocol/encoding.h"
+#include "gateway/store/history.h"
+#include "gateway/store/key.h"
+#include "gateway/store/retention.h"
+#include "gateway/store/tree.h"
+
+#define SETTLE_MS 1000
+#define BATCH_MS  200 /* of locking, before the feed is read again */
+
+#define UNKNOWN_PATH "?"
+
+static const char *key_of(const char *path)
+{
+    const char *slash = strchr(path, '/');
+
+    return slash != NULL ? slash + 1 : "";
+}
+
+/* Set `request->bucket`. Errors: -ENOENT it has no default retention */
+static int load_bucket(struct s3_request *request, const char *path)
+{
+    const char *name = arena_copy(request->arena, path, strcspn(path, "/"));
+    enum s3_error error = bucket_load(request, name, &request->bucket);
+
+    if (error == S3_SERVICE_UNAVAILABLE) {
+        return -EHOSTUNREACH;
+    }
+    return error == S3_OK && retention_has_default(request->bucket->settings) &&
+                   !store_is_mirrored(request->store, request->bucket->info.ino)
+               ? 0
+               : -ENOENT;
+}
+
+static struct s3_request new_request(struct store *store, struct arena *arena)
+{
+    return (struct s3_request){ .arena = arena,
+                                .id = "default-retention",
+                                .store = store };
+}
+
+int closed_files_covers(struct store *store, const char *path, bool *ret_covers)
+{
+    struct arena arena = { 0 };
+    struct s3_request request = new_request(store, &arena);
+    int rc = load_bucket(&request, path);
+
+    arena_close(&arena);
+    *ret_covers = rc == 0;
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* ----------------------------------------------------------------- waiting */
+
+static int add(struct closed_files *files,
+               const char *path,
+               uint64_t ino,
+               bool is_renamed)
+{
+    Gabion__S3__OpenChange file = GABION__S3__OPEN_CHANGE__INIT;
+
+    file.kind = OPEN_WRITE;
+    file.path = wire_text(path);
+    file.old_path = wire_text(is_renamed ? UNKNOWN_PATH : "");
+    file.ino = ino;
+    return open_changes_add(&files->waiting, &file);
+}
+
+static bool is_final(const char *key)
+{
+    return strlen(key) <= S3_KEY_SIZE_MAX && key_defect(key) == NULL &&
+           !scratch_name_matches(key) && !temporary_name_is_in(key);
+}
+
+int closed_files_scan(struct closed_files *files,
+                      const char *path,
+                      uint64_t directory,
+                      int64_t since_ns)
+{
+    const struct key_walk_config config = { .client = files->store->client,
+                                            .root = directory,
+                                            .prefix = "",
+                                            .hidden = STORE_RESERVED_NAME,
+                                            .n_wanted = FS_LIST_LIMIT_MAX };
+    struct key_walk *walk = NULL;
+    struct key_entry entry;
+    int rc = key_walk_new(&config, &walk);
+
+    while (rc == 0 && (rc = key_walk_next(walk, &entry)) == 0 &&
+           entry.key != NULL) {
+        const struct fs_info *info = entry.info;
+        struct arena arena = { 0 };
+        const char *file = arena_printf(&arena, "%s/%s", path, entry.key);
+
+        if (S_ISREG(info->mode) && info->ctime_ns >= since_ns &&
+            !info->is_retained && is_final(key_of(file)) &&
+            !feed_is_open(files->feed, info->ino)) {
+            rc = add(files, file, info->ino,
+                     since_ns == INT64_MIN || info->arrived_ns >= since_ns);
+        }
+        arena_close(&arena);
+        rc = worker_is_stopping(files->worker) ? -ECANCELED : rc;
+    }
+    key_walk_free(walk);
+    return rc;
+}
+
+/* A version that is replaced while it waits is locked in the history. */
+static int on_history_entry(struct closed_files *files,
+                            const struct feed_event *event)
+{
+    const char *path = event->at.path;
+    const char *entry = key_of(path) + strlen(HISTORY_KEY);
+    char key[S3_KEY_SIZE_MAX + 1];
+    const struct open_change *replaced = NULL;
+    struct arena arena = { 0 };
+    uint64_t position;
+
+    if (history_name_parse_path(entry, strlen(entry), key, &position)) {
+        replaced = open_changes_find(
+            &files->waiting, OPEN_WRITE,
+            wire_text(arena_printf(&arena, "%.*s/%s", (int)strcspn(path, "/"),
+                                   path, key)),
+            0);
+    }
+    arena_close(&arena);
+    return replaced != NULL && event->kind == FEED_CREATE
+               ? add(files, path, event->ino,
+                     replaced->stored->old_path.len > 0)
+               : 0;
+}
+
+/* A file that has lost its name is left waiting: the feed may show its entry in
+ * the history later, because that is in another shard. */
+static int on_file(struct closed_files *files, const struct feed_event *event)
+{
+    const char *path = event->at.path;
+    struct open_change *waiting = open_changes_find(
+        &files->waiting, OPEN_WRITE, wire_text(path), event->ino);
+    bool is_renamed = event->kind == FEED_MOVE || event->is_moved;
+    bool is_closed = event->kind == FEED_CLOSE_WRITE ||
+                     ((event->kind == FEED_MOVE ||
+                       (event->kind == FEED_CREATE && event->is_complete)) &&
+                      !event->is_open && !event->is_published);
+
+    if (text_starts_with(key_of(path), HISTORY_KEY)) {
+        return on_history_entry(files, event);
+    }
+    if (is_closed && is_final(key_of(path))) {
+        return add(files, path, event->ino, is_renamed);
+    }
+    if (waiting != NULL) {
+        open_changes_renew(&files->waiting, waiting);
+    }
+    return 0;
+}
+
+static int on_event(void *context, const struct feed_event *event)
+{
+    struct closed_files *files = context;
+    bool has_arrived = event->kind == FEED_MOVE ||
+                       (event->kind == FEED_CREATE && event->is_moved);
+    bool is_covered = false;
+    int rc;
+
+    if (event->kind == FEED_GAP) {
+        files->has_gap = true;
+        return 0;
+    }
+    rc = closed_files_covers(files->store, event->at.path, &is_covered);
+    if (!is_covered) {
+        return rc;
+    }
+    files->is_dirty = true;
+    if (S_ISREG(event->type)) {
+        return on_file(files, event);
+    }
+    if (!S_ISDIR(event->type) || !has_arrived) {
+        return 0;
+    }
+    if (key_of(event->at.path)[0] == '\0') {
+        files->has_gap = true; /* the waiting files have other paths now */
+        return 0;
+    }
+    return closed_files_scan(files, event->at.path, event->ino, INT64_MIN);
+}
+
+int closed_files_read(struct closed_files *files, int64_t deadline_ms)
+{
+    const struct open_change *oldest = TAILQ_FIRST(&files->waiting.by_age);
+    bool is_due = oldest != NULL &&
+                  oldest->added_ms + SETTLE_MS + BATCH_MS < clock_mono_ms() &&
+                  feed_has_reached(files->feed, oldest->added_ms + SETTLE_MS);
+
+    return feed_read(files->feed, is_due ? clock_mono_ms() : deadline_ms,
+                     on_event, files);
+}
+
+/* ----------------------------------------------------------------- locking */
+
+/* Whether a mount has made this version. A gateway has decided on the lock of
+ * an upload, and a copy with its record is still that version. */
+static bool is_new_version(const struct object *object,
+                           const char *key,
+                           enum object_place place,
+                           bool is_renamed)
+{
+    if (place == OBJECT_IN_HISTORY) {
+        return is_renamed || (object->version & OBJECT_VERSION_DERIVED) != 0;
+    }
+    return !object->claim.is_intact ||
+           object->claim.key_hash != key_hash(key) ||
+           (is_renamed && object->file_id == object->info.ino);
+}
+
+/* Errors: -ENOENT there is nothing to lock; -EAGAIN */
+static int lock_file(struct s3_request *request,
+                     const Gabion__S3__OpenChange *file)
+{
+    const char *path =
+        arena_copy(request->arena, file->path.data, file->path.len);
+    const char *name = key_of(path);
+    const enum object_place place = text_starts_with(name, HISTORY_KEY)
+                                        ? OBJECT_IN_HISTORY
+                                        : OBJECT_CURRENT;
+    char *key = arena_alloc(request->arena, S3_KEY_SIZE_MAX + 1);
+    struct fs_retain retain = { .sets_period = true };
+    struct object object;
+    struct fs_info info;
+    enum s3_error error;
+    uint64_t position;
+    int rc = load_bucket(request, path);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = tree_lookup(
+        (struct tree){ request->store->client, request->bucket->info.ino },
+        name, &info);
+    annotation_adopt(request->arena, &info);
+    if (rc != 0 || info.ino != file->ino ||
+        info.retention.mode != FS_RETENTION_NONE ||
+        object_describe(&info, &object) != OBJECT_FILE) {
+        return rc != 0 && rc != -ENOTDIR ? rc : -ENOENT;
+    }
+    request->key = name;
+    if (place == OBJECT_IN_HISTORY) {
+        name += strlen(HISTORY_KEY);
+        (void)history_name_parse_path(name, strlen(name), key, &position);
+        request->key = key;
+    }
+    object_identify(&object, request->key, place);
+    if (object.is_delete_marker ||
+        !is_new_version(&object, request->key, place, file->old_path.len > 0)) {
+        return -ENOENT;
+    }
+    error = retention_get_default(request, &retain.retention);
+    if (error == S3_OK) {
+        error = retention_change(request, &object, &retain);
+    }
+    if (error == S3_INVALID_REQUEST || error == S3_ACCESS_DENIED) {
+        log_warn("a file gets no default retention path=%s error=\"%s\"",
+                 url_encode(request->arena, path),
+                 s3_error_message(request, error));
+        return -ENOENT;
+    }
+    return error == S3_OK ? 0 : error == S3_NO_SUCH_VERSION ? -ENOENT : -EAGAIN;
+}
+
+/* A file that is open again is added again by its close. */
+int closed_files_lock_due(struct closed_files *files)
+{
+    const int64_t began_ms = clock_mono_ms();
+    struct open_change *oldest;
+    int rc = 0;
+
+    while (rc == 0 && (oldest = TAILQ_FIRST(&files->waiting.by_age)) != NULL &&
+           oldest->added_ms + SETTLE_MS <= began_ms &&
+           feed_has_reached(files->feed, oldest->added_ms + SETTLE_MS) &&
+           clock_mono_ms() < began_ms + BATCH_MS) {
+        struct arena arena = { 0 };
+        struct s3_request request = new_request(files->store, &arena);
+
+        assert(oldest->stored->kind == OPEN_WRITE);
+        rc = feed_is_open(files->feed, oldest->stored->ino)
+                 ? 0
+                 : lock_file(&request, oldest->stored);
+        arena_close(&arena);
+        if (rc == 0 || rc == -ENOENT) {
+            open_changes_remove(&files->waiting, oldest);
+            files->is_dirty = true;
+        } else {
+            open_changes_renew(&files->waiting, oldest);
+        }
+        rc = rc == -ENOMEM ? rc : 0;
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------- life cycle */
+
+int closed_files_init(struct closed_files *files,
+                      struct store *store,
+                      const struct worker *worker,
+                      const Gabion__S3__Progress *stored)
+{
+    struct feed_config config = { .cursor = stored->cursor,
+                                  .keep_s = FEED_KEEP_S_MAX,
+                                  .skips_own = true,
+                                  .awaits_transactions = true };
+    struct errmsg msg;
+    int rc = store_find_root(store, &config.root);
+
+    *files = (struct closed_files){ .store = store,
+                                    .worker = worker,
+                                    .has_gap = stored->has_gap };
+    open_changes_init(&files->waiting);
+    for (size_t i = 0; rc == 0 && i < stored->n_open; i++) {
+        if (stored->open[i]->kind == OPEN_WRITE) {
+            rc = open_changes_add(&files->waiting, stored->open[i]);
+        }
+    }
+    if (rc == 0) {
+        rc = fs_open_feed(store->client, &config, &files->feed, &msg);
+    }
+    if (rc == -EINVAL) { /* the progress was copied from another cluster */
+        files->has_gap = true;
+        config.cursor = NULL;
+        rc = fs_open_feed(store->client, &config, &files->feed, &msg);
+    }
+    return rc;
+}
+
+void closed_files_close(struct closed_files *files)
+{
+    feed_close(files->feed);
+    open_changes_close(&files->waiting);
+}
