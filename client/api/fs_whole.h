@@ -323,9 +323,8 @@ struct fs_range {
 };
 
 /* Append ranges of other files. Ranges with the draft's shard, realm and policy
- * are shared, hundreds per RPC, unless a mount has written their file; others
- * are copied. To keep a source readable even if it is removed meanwhile, keep a
- * reader of it open.
+ * are shared, hundreds per RPC; others are copied. To keep a source readable
+ * even if it is removed meanwhile, keep a reader of it open.
  * Errors: -ESTALE a source no longer exists in that version; -EINVAL a range
  *         exceeds its file; -EFBIG */
 MUST_CHECK int fs_draft_append(struct fs_draft *draft,

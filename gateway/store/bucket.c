@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 
+#include "client/annotation/history_name.h"
 #include "gateway/store/key.h"
 #include "gateway/store/tree.h"
 
@@ -124,6 +125,7 @@ enum s3_error bucket_create(struct s3_request *request,
 {
     Gabion__S3__Annotation *annotation = annotation_new(request->arena);
     struct fs_name entry = { .name = name };
+    struct bucket *bucket = NULL;
     int rc = store_make_root(request->store, &entry.parent);
 
     settings->created_ns = clock_real_ns();
@@ -132,6 +134,11 @@ enum s3_error bucket_create(struct s3_request *request,
     if (rc == 0) {
         rc = fs_whole_mkdir(request->store->client, entry, &properties, NULL,
                             NULL);
+    }
+    if (rc == 0 &&
+        settings->versioning != GABION__S3__BUCKET__VERSIONING__UNVERSIONED &&
+        bucket_load(request, name, &bucket) == S3_OK) {
+        (void)!bucket_begin_history(request->store, bucket);
     }
     if (rc == -EEXIST) {
         return S3_BUCKET_ALREADY_EXISTS;
@@ -148,12 +155,14 @@ enum s3_error bucket_update(struct s3_request *request,
         Gabion__S3__Annotation *annotation;
         enum s3_error error;
         struct fs_info before;
+        bool had_versions;
         int rc = reload(request->arena, request->store, &bucket, &annotation);
 
         if (rc != 0) {
             return fail(request, rc);
         }
         before = bucket.info;
+        had_versions = bucket_has_versions(&bucket);
         bucket.settings->created_ns = bucket_created_ns(&bucket);
         error = edit(request, &bucket, context);
         if (error != S3_OK) {
@@ -161,6 +170,9 @@ enum s3_error bucket_update(struct s3_request *request,
         }
         rc = annotation_replace(request->store->client, &before, annotation,
                                 bucket.info.mode);
+        if (rc == 0 && !had_versions) {
+            (void)!bucket_begin_history(request->store, &bucket);
+        }
         if (rc != FS_CONDITION_FAILED) {
             return rc == 0 ? S3_OK : fail(request, rc);
         }
@@ -217,6 +229,15 @@ int bucket_make_reserved(const struct store *store,
 
     return tree_make((struct tree){ store->client, bucket->info.ino }, path,
                      length, &properties, ret_ino);
+}
+
+int bucket_begin_history(const struct store *store, const struct bucket *bucket)
+{
+    uint64_t ino;
+
+    return bucket_has_versions(bucket)
+               ? bucket_make_reserved(store, bucket, HISTORY_DIRECTORY, &ino)
+               : 0;
 }
 
 void bucket_prune_reserved(const struct store *store,

@@ -75,6 +75,11 @@ MUST_CHECK int bucket_make_reserved(const struct store *store,
                                     const char *name,
                                     uint64_t *ret_ino);
 
+/* Create the directory of the history if the bucket has versions. Mounts keep
+ * the files that they remove only while it exists. Errors: as above */
+MUST_CHECK int bucket_begin_history(const struct store *store,
+                                    const struct bucket *bucket);
+
 /* Remove the directory .gabion-s3/`name` if it is empty, and then .gabion-s3 if
  * that is. A failure is ignored, because it costs only an empty directory. */
 void bucket_prune_reserved(const struct store *store,

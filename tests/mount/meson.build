@@ -188,6 +188,8 @@ test('upgrade_growth', files('upgrade/upgrade_growth.sh'), args: [meson.project_
 lift_retention = executable('lift_retention', 'lift_retention.c', dependencies: client)
 test('object_lock', files('security/object_lock.sh'), args: [meson.project_build_root()],
   depends: [lift_retention, skew_clock], suite: 'extended', priority: 35, timeout: 600)
+test('mount_versions', files('security/mount_versions.sh'), args: [meson.project_build_root()],
+  suite: 'extended', timeout: 600)
 # The last release whose mounts report no closes.
 test('closes_of_0.4.0', files('events/command_events.sh'), args: [meson.project_build_root(), '0.4.0'],
   suite: 'old_releases', timeout: 3600)

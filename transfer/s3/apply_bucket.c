@@ -12,6 +12,7 @@
 #include "gateway/access/policy_users.h"
 #include "gateway/access/s3_acl.h"
 #include "gateway/auth/users.h"
+#include "gateway/events/default_lock.h"
 #include "gateway/store/protection.h"
 #include "transfer/s3/apply.h"
 #include "transfer/s3/bucket_settings.h"
@@ -241,6 +242,10 @@ int apply_bucket(struct apply *apply,
         (changes->size > 0 || lacks_encryption(&edit, bucket))) {
         error = edit.is_new ? create(&request, &edit)
                             : bucket_update(&request, edit_and_encrypt, &edit);
+    }
+    if (error == S3_OK && apply->is_saving && changes->size > 0) {
+        error = s3_fail_errno(
+            &request, default_lock_begin(apply->store, bucket->settings));
     }
     if (error == S3_OK || edit.rc != 0) {
         return edit.rc;
