@@ -64,16 +64,25 @@ int closed_files_covers(struct store *store, const char *path, bool *ret_covers)
 
 /* ----------------------------------------------------------------- waiting */
 
+enum arrival {
+    ARRIVAL_CLOSED,
+    ARRIVAL_RENAMED,
+    /* Not locked, but its entry in the history is. The feed shows no close that
+     * the next open has overtaken. */
+    ARRIVAL_WRITTEN,
+};
+
 static int add(struct closed_files *files,
                const char *path,
                uint64_t ino,
-               bool is_renamed)
+               enum arrival arrival)
 {
     Gabion__S3__OpenChange file = GABION__S3__OPEN_CHANGE__INIT;
 
     file.kind = OPEN_WRITE;
     file.path = wire_text(path);
-    file.old_path = wire_text(is_renamed ? UNKNOWN_PATH : "");
+    file.old_path = wire_text(arrival == ARRIVAL_RENAMED ? UNKNOWN_PATH : "");
+    file.is_of_command = arrival == ARRIVAL_WRITTEN;
     file.ino = ino;
     return open_changes_add(&files->waiting, &file);
 }
@@ -108,7 +117,8 @@ int closed_files_scan(struct closed_files *files,
             !info->is_retained && is_final(key_of(file)) &&
             !feed_is_open(files->feed, info->ino)) {
             rc = add(files, file, info->ino,
-                     since_ns == INT64_MIN || info->arrived_ns >= since_ns);
+                     info->arrived_ns >= since_ns ? ARRIVAL_RENAMED
+                                                  : ARRIVAL_CLOSED);
         }
         arena_close(&arena);
         rc = worker_is_stopping(files->worker) ? -ECANCELED : rc;
@@ -138,7 +148,8 @@ static int on_history_entry(struct closed_files *files,
     arena_close(&arena);
     return replaced != NULL && event->kind == FEED_CREATE
                ? add(files, path, event->ino,
-                     replaced->stored->old_path.len > 0)
+                     replaced->stored->old_path.len > 0 ? ARRIVAL_RENAMED
+                                                        : ARRIVAL_CLOSED)
                : 0;
 }
 
@@ -158,13 +169,20 @@ static int on_file(struct closed_files *files, const struct feed_event *event)
     if (text_starts_with(key_of(path), HISTORY_KEY)) {
         return on_history_entry(files, event);
     }
-    if (is_closed && is_final(key_of(path))) {
-        return add(files, path, event->ino, is_renamed);
+    if (!is_final(key_of(path))) {
+        return 0;
+    }
+    if (is_closed) {
+        return add(files, path, event->ino,
+                   is_renamed ? ARRIVAL_RENAMED : ARRIVAL_CLOSED);
     }
     if (waiting != NULL) {
         open_changes_renew(&files->waiting, waiting);
+        return 0;
     }
-    return 0;
+    return event->kind == FEED_MODIFY
+               ? add(files, path, event->ino, ARRIVAL_WRITTEN)
+               : 0;
 }
 
 static int on_event(void *context, const struct feed_event *event)
@@ -294,7 +312,8 @@ int closed_files_lock_due(struct closed_files *files)
         struct s3_request request = new_request(files->store, &arena);
 
         assert(oldest->stored->kind == OPEN_WRITE);
-        rc = feed_is_open(files->feed, oldest->stored->ino)
+        rc = oldest->stored->is_of_command ||
+                     feed_is_open(files->feed, oldest->stored->ino)
                  ? 0
                  : lock_file(&request, oldest->stored);
         arena_close(&arena);

@@ -13,7 +13,8 @@ struct closed_files {
     struct store *store;         /* borrowed */
     const struct worker *worker; /* borrowed: long work ends when it stops */
     struct feed *feed;           /* owned */
-    /* Each is an OPEN_WRITE, with an `old_path` if a rename has brought it. */
+    /* Each is an OPEN_WRITE, with an `old_path` if a rename has brought it, and
+     * `is_of_command` until its close. */
     struct open_changes waiting;
     bool has_gap;  /* the caller scans the buckets, and clears this */
     bool is_dirty; /* the caller stores the progress, and clears this */

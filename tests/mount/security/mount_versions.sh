@@ -70,7 +70,7 @@ expect_versions home k 321
 expect_versions home squashed/k 321
 expect_versions vault k 21
 for id in $(ids vault k); do
-    wait_until 60 is_locked k "$id" || fail "the version $id has no default retention"
+    wait_until 60 is_locked k "$id" || fail "the version '$(s3 "/vault/k?versionId=$id")' has no default retention"
 done
 expect_error "Operation not permitted" rm "$vault/k"
 check_metadata
