@@ -478,6 +478,9 @@ int node_parts_new(struct node *node,
     if (rc == 0) {
         rc = data_keys_new(config->id, config->keys, config->map, &node->keys);
     }
+    if (rc == 0 && config->local_nodes != NULL) {
+        data_keys_begin_sealing(node->keys);
+    }
     if (rc == 0) {
         rc = make_restores(node, config);
     }

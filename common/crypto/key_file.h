@@ -14,6 +14,10 @@
 #include "common/crypto/key_version.h"
 #include "common/err.h"
 
+/* While a file with this suffix is beside it, the key file is on a data disk.
+ */
+#define KEY_FILE_EXPOSED ".exposed"
+
 struct key_file {
     struct cipher_key keys[KEY_NUMBER_MAX + 1]; /* by number */
     bool is_present[KEY_NUMBER_MAX + 1];

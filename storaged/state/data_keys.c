@@ -2,12 +2,16 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cluster/map/cluster_keys.h"
 #include "common/clock.h"
+#include "common/crypto/digest.h"
 #include "common/crypto/key_file.h"
 #include "common/feature.h"
 #include "common/log.h"
@@ -22,6 +26,7 @@ struct data_keys {
     uint64_t cluster;        /* id */
     uint32_t node;           /* this one */
     char *path;              /* owned, or NULL */
+    bool is_sealing;         /* see data_keys_begin_sealing() */
     struct key_ring *ring;   /* owned */
     pthread_mutex_t lock;    /* guards what follows */
     pthread_cond_t grown;    /* the map has gained a key */
@@ -139,6 +144,41 @@ int data_keys_confirm(const struct data_keys *keys,
     return rc;
 }
 
+void data_keys_begin_sealing(struct data_keys *keys)
+{
+    keys->is_sealing = true;
+}
+
+bool data_keys_are_sealing(const struct data_keys *keys)
+{
+    return keys->is_sealing;
+}
+
+int data_keys_find_sealing(const struct data_keys *keys,
+                           uint32_t *number,
+                           struct cipher_key *ret_key,
+                           struct errmsg *msg)
+{
+    static const char label[] = "gabion sealed secrets";
+    struct key_file file;
+    int rc = read_file(keys, &file, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    for (uint32_t i = 1; *number == 0 && i <= KEY_NUMBER_MAX; i++) {
+        *number = file.is_present[i] ? i : 0;
+    }
+    if (*number > KEY_NUMBER_MAX || !file.is_present[*number]) {
+        rc = check_key(keys, &file, *number, 0, msg);
+    } else {
+        rc = digest_hmac(DIGEST_SHA256, &file.keys[*number], CIPHER_KEY_SIZE,
+                         label, sizeof label, ret_key->bytes);
+    }
+    key_file_clear(&file);
+    return rc;
+}
+
 void data_keys_list(const struct data_keys *keys,
                     const struct cluster_map *map,
                     protobuf_c_boolean *ret_has)
@@ -227,6 +267,14 @@ static int admit(const struct data_keys *keys,
     return rc == 0 ? cluster_keys_append(map, &key) : rc;
 }
 
+static bool is_exposed(const struct data_keys *keys)
+{
+    char marker[PATH_MAX];
+
+    (void)snprintf(marker, sizeof marker, "%s" KEY_FILE_EXPOSED, keys->path);
+    return access(marker, F_OK) == 0;
+}
+
 int data_keys_activate(struct data_keys *keys,
                        Gabion__ClusterMap *map,
                        uint32_t *ret_number,
@@ -238,7 +286,12 @@ int data_keys_activate(struct data_keys *keys,
     if (rc != 0) {
         return rc;
     }
-    if (file.newest == 0) {
+    if (is_exposed(keys)) {
+        errmsg_set(msg, "the server's disks have its keys, so encryption would "
+                        "protect nothing: save what 'gabion keys show' prints, "
+                        "and run 'gabion keys confirm'");
+        rc = -ENOKEY;
+    } else if (file.newest == 0) {
         errmsg_set(msg, "node %" PRIu32 ": there is no key in %s", keys->node,
                    keys->path);
         rc = -ENOKEY;

@@ -46,6 +46,19 @@ MUST_CHECK int data_keys_confirm(const struct data_keys *keys,
                                  uint64_t check,
                                  struct errmsg *msg);
 
+/* Declare, before other threads use `keys`, that secrets in the metadata are to
+ * be encrypted. */
+void data_keys_begin_sealing(struct data_keys *keys);
+bool data_keys_are_sealing(const struct data_keys *keys);
+
+/* Derive the key for such secrets from the file's key `*number`, whether or not
+ * the map lists it. If that is 0, it is set to the file's lowest one.
+ * Errors: -ENOKEY; -ENOMEM */
+MUST_CHECK int data_keys_find_sealing(const struct data_keys *keys,
+                                      uint32_t *number,
+                                      struct cipher_key *ret_key,
+                                      struct errmsg *msg);
+
 /* Store in `ret_has`, for each key of `map`, whether the node's file has it. */
 void data_keys_list(const struct data_keys *keys,
                     const struct cluster_map *map,
@@ -54,8 +67,9 @@ void data_keys_list(const struct data_keys *keys,
 /* Add the file's last key to `map`, so that new data is encrypted with it, and
  * return its number in `*ret_number`. The map's version is not changed. `keys`
  * may be NULL.
- * Errors: -EALREADY the key is already in use; -ENOKEY there is no key, or the
- *         cluster uses a newer one; -ENOMEM */
+ * Errors: -EALREADY the key is already in use; -ENOKEY there is no key, it is
+ *         exposed (KEY_FILE_EXPOSED), or the cluster uses a newer one; -ENOMEM
+ */
 MUST_CHECK int data_keys_activate(struct data_keys *keys,
                                   Gabion__ClusterMap *map,
                                   uint32_t *ret_number,

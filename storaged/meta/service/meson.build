@@ -6,6 +6,7 @@ storaged_sources += files(
   'lease_flush.c',
   'lease_service.c',
   'legacy_recall.c',
+  'master_seal.c',
   'meta_admission.c',
   'meta_heartbeat.c',
   'meta_methods.c',

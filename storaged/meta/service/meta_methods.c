@@ -1,9 +1,11 @@
 /* The RPC methods of a shard, and the part of the service that serves each. */
 #include <errno.h>
 
+#include "common/feature.h"
 #include "proto/services.pb-c.h"
 #include "storaged/meta/service/history_service.h"
 #include "storaged/meta/service/hold_service.h"
+#include "storaged/meta/service/master_seal.h"
 #include "storaged/meta/service/meta_heartbeat.h"
 #include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/service/meta_service_impl.h"
@@ -30,6 +32,10 @@ void meta_methods_submit(void *context, struct rpc_request *rpc)
     struct meta_service *service = context;
 
     if (serves(service) && !is_premature(service, rpc)) {
+        if (shard_feature_level(service->shard) >= FEATURE_LEVEL_DORMANCY) {
+            master_seal_ops(service->jobs.keys,
+                            (const void *)rpc_request_message(rpc));
+        }
         meta_submit_serve(service->submit, rpc);
     } else {
         reply_not_leader(service, rpc);

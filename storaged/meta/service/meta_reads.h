@@ -21,6 +21,7 @@
 #define META_LAYOUT_LIMIT 8192u
 
 struct cluster_view;
+struct data_keys;
 struct meta_reads;
 
 /* All arguments are borrowed. `txns` schedules the retry of a read that a
@@ -32,12 +33,13 @@ MUST_CHECK int meta_reads_new(struct shard *shard,
                               const struct cluster_view *view,
                               struct meta_reads **ret_reads);
 
-/* Set the background jobs on which ShardStats reports; all are borrowed.
- * Call it before the first request. */
+/* Set the background jobs on which ShardStats reports, and the keys, which may
+ * be NULL; all are borrowed. Call it before the first request. */
 void meta_reads_set_jobs(struct meta_reads *reads,
                          struct healer *healer,
                          struct rewriter *rewriter,
-                         struct coding_search *codings);
+                         struct coding_search *codings,
+                         const struct data_keys *keys);
 
 /* No read may be in progress. NULL is allowed. */
 void meta_reads_free(struct meta_reads *reads);

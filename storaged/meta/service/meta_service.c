@@ -323,7 +323,7 @@ static int jobs_new(struct meta_service *service,
         service->snapshotter = shard_job_new(jobs, &snapshotter_job);
     }
     meta_reads_set_jobs(service->reads, service->healer, service->rewriter,
-                        service->codings);
+                        service->codings, config->keys);
     return jobs->rc != 0 ? jobs->rc : pin_guard_new(&pins, &service->pins);
 }
 

@@ -1,0 +1,122 @@
+#include "storaged/meta/service/master_seal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/meta/ino.h"
+#include "common/crypto/access_key.h"
+#include "common/crypto/aead.h"
+#include "common/log.h"
+
+#define LOG_PERIOD_MS 60000
+
+/* As it is stored. Its size differs from that of a plain secret. */
+struct sealed_master {
+    struct access_key_master master;
+    struct aead_seal seal;
+    uint8_t number[2]; /* of the data key, big-endian */
+};
+
+static_assert(sizeof(struct sealed_master) == 62);
+
+static struct aead_message message_of(struct sealed_master *sealed)
+{
+    return (struct aead_message){ sealed->number, sizeof sealed->number,
+                                  sealed->master.bytes, sizeof sealed->master };
+}
+
+static void log_failure(const char *verb, int rc, const struct errmsg *why)
+{
+    static struct log_limit limit;
+    uint64_t n_more;
+
+    if (log_limit_allow(&limit, LOG_PERIOD_MS, &n_more)) {
+        log_error("cannot %s the secret of the S3 users error=\"%s\"", verb,
+                  why->text[0] != '\0' ? why->text : err_text(rc));
+    }
+}
+
+static void seal(const struct data_keys *keys, ProtobufCBinaryData *annotation)
+{
+    struct sealed_master *sealed = malloc(sizeof *sealed);
+    struct errmsg why = { "" };
+    struct cipher_key key;
+    uint32_t number = 0;
+    int rc = sealed != NULL ? data_keys_find_sealing(keys, &number, &key, &why)
+                            : -ENOMEM;
+
+    if (rc == 0) {
+        *sealed = (struct sealed_master){ .number = { (uint8_t)(number >> 8),
+                                                      (uint8_t)number } };
+        memcpy(&sealed->master, annotation->data, sizeof sealed->master);
+        rc = aead_encrypt(&key, message_of(sealed), &sealed->seal);
+        cipher_key_wipe(&key);
+    }
+    if (rc != 0) {
+        log_failure("encrypt", rc, &why);
+        free(sealed);
+        return;
+    }
+    free(annotation->data);
+    *annotation = (ProtobufCBinaryData){ sizeof *sealed, (uint8_t *)sealed };
+}
+
+void master_seal_ops(const struct data_keys *keys,
+                     const Gabion__SubmitRequest *request)
+{
+    for (size_t i = 0; i < request->n_op; i++) {
+        const Gabion__Op *op = request->op[i];
+
+        if (op->body_case == GABION__OP__BODY_ANNOTATE &&
+            op->annotate->ino == FILESYSTEM_ROOT &&
+            op->annotate->annotation.len == sizeof(struct access_key_master) &&
+            keys != NULL && data_keys_are_sealing(keys)) {
+            seal(keys, &op->annotate->annotation);
+        }
+    }
+}
+
+static void open_info(const struct data_keys *keys, Gabion__InodeInfo *info)
+{
+    struct sealed_master sealed;
+    struct errmsg why = { "" };
+    struct cipher_key key;
+    uint32_t number;
+    int rc;
+
+    if (keys == NULL || info->attr == NULL ||
+        info->attr->ino != FILESYSTEM_ROOT ||
+        info->annotation.len != sizeof sealed) {
+        return;
+    }
+    memcpy(&sealed, info->annotation.data, sizeof sealed);
+    number = (uint32_t)(sealed.number[0] << 8 | sealed.number[1]);
+    rc = data_keys_find_sealing(keys, &number, &key, &why);
+    if (rc == 0) {
+        rc = aead_decrypt(&key, message_of(&sealed), sealed.seal);
+        cipher_key_wipe(&key);
+    }
+    if (rc == -EBADMSG) {
+        errmsg_set(&why, "it needs the former data.key");
+    }
+    if (rc != 0) {
+        log_failure("decrypt", rc, &why);
+        return;
+    }
+    memcpy(info->annotation.data, &sealed.master, sizeof sealed.master);
+    info->annotation.len = sizeof sealed.master;
+    info->is_annotation_cut = true;
+}
+
+void master_seal_open_reply(const struct data_keys *keys,
+                            ProtobufCMessage *reply)
+{
+    if (reply->descriptor == &gabion__inspect_reply__descriptor) {
+        const Gabion__InspectReply *inspected = (Gabion__InspectReply *)reply;
+
+        for (size_t i = 0; i < inspected->n_info; i++) {
+            open_info(keys, inspected->info[i]);
+        }
+    }
+}
