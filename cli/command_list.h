@@ -8,7 +8,7 @@
 /* In the order of `gabion --help`. GROUP(df) is the struct `df_group`. */
 #define COMMAND_GROUPS(HEADING, GROUP) \
     HEADING("On one machine") \
-    GROUP(server) \
+    GROUP(server) GROUP(keys) \
     HEADING("Monitoring") \
     GROUP(status) GROUP(df) GROUP(du) GROUP(top) GROUP(dashboard) GROUP(notify) \
     GROUP(mounts) GROUP(durability) \

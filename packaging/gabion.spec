@@ -7,7 +7,7 @@ License:        Apache-2.0
 Source0:        %{name}-%{version}.tar.xz
 
 BuildRequires:  gcc >= 16, meson >= 1.0, python3, protobuf-c-compiler, systemd-rpm-macros
-BuildRequires:  pkgconfig(minizip), pkgconfig(zlib)
+BuildRequires:  pkgconfig(libgfshare) >= 2.0, pkgconfig(minizip), pkgconfig(zlib)
 BuildRequires:  pkgconfig(fuse3) >= 3.14, pkgconfig(grpc), pkgconfig(libisal)
 BuildRequires:  pkgconfig(cjose), pkgconfig(expat), pkgconfig(jansson), pkgconfig(libzstd), pkgconfig(libcurl) >= 7.84
 BuildRequires:  pkgconfig(libmicrohttpd), pkgconfig(libprotobuf-c), pkgconfig(raft) >= 0.22

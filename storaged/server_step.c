@@ -57,7 +57,7 @@ static void choose_policy(const char *data,
     }
 }
 
-static int print_cluster(char *const *dirs, struct errmsg *msg)
+static int print_cluster(char *const *dirs, bool is_current, struct errmsg *msg)
 {
     struct cluster_map *newest = NULL;
     char policy[POLICY_TEXT_SIZE];
@@ -83,6 +83,9 @@ static int print_cluster(char *const *dirs, struct errmsg *msg)
     }
     if (newest == NULL) {
         return -ENOENT;
+    }
+    if (is_current) {
+        policy_print(newest->policy.k, newest->policy.m, policy);
     }
     (void)printf("[cluster]\nid = %016" PRIx64 "\npolicy = %s\n", newest->id,
                  policy);
@@ -193,7 +196,9 @@ int server_step_main(int argc, char *const *argv)
     int rc = -EINVAL;
 
     if (argc >= 3 && strcmp(argv[1], "print-cluster") == 0) {
-        rc = print_cluster(argv + 2, &msg);
+        rc = print_cluster(argv + 2, false, &msg);
+    } else if (argc >= 3 && strcmp(argv[1], "print-current") == 0) {
+        rc = print_cluster(argv + 2, true, &msg);
     } else if (argc >= 3 && strcmp(argv[1], "check-complete") == 0) {
         rc = run_on_node(check_complete, argv[2], argv[3], &msg);
     } else if (argc >= 3 && strcmp(argv[1], "take-over") == 0) {

@@ -2,6 +2,7 @@
  * directories of stopped nodes.
  *
  *   print-cluster DATA...  print a cluster.conf for the newest saved map
+ *   print-current DATA...  print one with its current policy; the nodes may run
  *   check-complete CONF    fail unless the node has all committed metadata
  *   take-over CONF         make such a node the only member of all Raft groups
  *   retire-metadata CONF   move the node's replicas aside, so that it gets new

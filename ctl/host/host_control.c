@@ -84,7 +84,7 @@ int host_control_listen(const char *dir)
 static bool is_known(uint32_t change)
 {
     change &= ~(HOST_FORCED | HOST_FOR_SPACE);
-    return change >= HOST_ADD && change <= HOST_DETACH;
+    return change >= HOST_ADD && change <= HOST_CONFIRM_KEY;
 }
 
 int host_control_accept(int listener, struct host_request *ret_request)

@@ -1,6 +1,6 @@
-/* Requests from `gabion disk` to a running `gabion server`. They use a Unix
- * socket in the server's directory (cli/local_server.h), which only its user
- * can enter. A connection carries one request and one reply. */
+/* Requests from `gabion disk` and `gabion keys` to a running `gabion server`.
+ * They use a Unix socket in the server's directory (cli/local_server.h), which
+ * only its user can enter. A connection carries one request and one reply. */
 #pragma once
 
 #include <limits.h>
@@ -11,7 +11,8 @@
 enum host_change {
     HOST_ADD = 1,
     HOST_REPLACE,
-    HOST_DETACH
+    HOST_DETACH,
+    HOST_CONFIRM_KEY /* the owner has saved the recovery key */
 };
 
 #define HOST_CHANGE_MASK 0xffu
@@ -23,6 +24,9 @@ enum host_change {
 /* In the directory of a new disk: what the command has copied of the working
  * disk that it replaces (host_copy.h). The server completes that. */
 #define HOST_INCOMING "incoming"
+
+/* In the server's directory: a warning about its keys, for `gabion status`. */
+#define HOST_REMINDER "reminder"
 
 /* The paths are canonical, or empty. */
 struct host_request {

@@ -1,5 +1,8 @@
 ctl_sources += files(
   'children.c',
+  'key_links.c',
+  'key_store.c',
+  'keys_command.c',
   'server.c',
   'server_address.c',
   'server_changes.c',
@@ -11,6 +14,7 @@ ctl_sources += files(
   'server_files.c',
   'server_history.c',
   'server_https.c',
+  'server_keys.c',
   'server_nodes.c',
   'server_pair.c',
   'server_programs.c',
@@ -24,4 +28,5 @@ ctl_sources += files(
   'server_welcome.c',
   'subprocess.c',
   'takeover.c',
+  'vault.c',
 )

@@ -13,6 +13,7 @@
 #include "ctl/server/server_changes.h"
 #include "ctl/server/server_chores.h"
 #include "ctl/server/server_https.h"
+#include "ctl/server/server_keys.h"
 #include "ctl/server/server_pair.h"
 #include "ctl/server/server_programs.h"
 #include "ctl/server/server_state.h"
@@ -43,7 +44,10 @@ static void handle_request(struct server *server)
                          ? host_control_accept(server->control, &request)
                          : -EAGAIN;
 
-    if (connection >= 0) {
+    if (connection >= 0 && request.change == HOST_CONFIRM_KEY) {
+        host_control_reply(
+            connection, server_keys_confirm(&server->nodes.disks, &msg), &msg);
+    } else if (connection >= 0) {
         int rc = server_changes_apply(&server->nodes, &request, &msg);
 
         (void)fprintf(stderr, "gabion disk: %s\n", msg.text);

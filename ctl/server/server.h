@@ -28,7 +28,8 @@ struct server_dir {
 struct server_options {
     struct server_dir dirs[HOST_DISKS_MAX];
     size_t n_dirs;
-    const char *config; /* --dir */
+    const char *config;       /* --dir */
+    const char *recovery_key; /* a file */
     const char *metadata;
     const char *policy;
     uint32_t nines;      /* 0: not given */

@@ -14,6 +14,7 @@
 #include "ctl/host/host_mounts.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_history.h"
+#include "ctl/server/server_keys.h"
 #include "ctl/server/server_serial.h"
 #include "ctl/server/server_state.h"
 #include "ctl/server/server_successor.h"
@@ -479,6 +480,9 @@ void server_changes_drop_removed(struct server_nodes *nodes,
             server_nodes_stop(nodes, disk);
         }
         server_state_forget_node(&nodes->disks, task->removed[i]);
+    }
+    if (task->n_removed > 0) {
+        server_keys_update(&nodes->disks);
     }
 }
 

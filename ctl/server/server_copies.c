@@ -1,6 +1,9 @@
 #include "ctl/server/server_copies.h"
 
+#include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -9,6 +12,7 @@
 #include "common/crypto/key_file.h"
 #include "common/tls/authority.h"
 #include "common/tls/identity.h"
+#include "ctl/server/key_store.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_programs.h"
 
@@ -55,6 +59,27 @@ static int check_identity(const char *path, struct errmsg *msg)
 
     identity_unref(identity);
     return rc;
+}
+
+/* The first one is no secret. */
+static const struct cluster_file files[] = {
+    { SERVER_CONF, check_conf },
+    { NODE_FILES_KEYS, check_keys },
+    { "authority.pem", check_authority },
+    { "admin.pem", check_identity },
+};
+
+#define N_FILES (sizeof files / sizeof *files)
+
+bool server_copies_is_intact(const char *path)
+{
+    size_t i = 0;
+
+    while (strcmp(files[i].name, strrchr(path, '/') + 1) != 0) {
+        i++;
+        assert(i < N_FILES);
+    }
+    return files[i].check(path, &(struct errmsg){ "" }) == 0;
 }
 
 /* The intact copy that was written last, or NULL. */
@@ -111,15 +136,9 @@ int server_copies_restore(struct server_disks *disks,
                           const char *config,
                           struct errmsg *msg)
 {
-    static const struct cluster_file files[] = {
-        { "cluster.conf", check_conf },
-        { NODE_FILES_KEYS, check_keys },
-        { "authority.pem", check_authority },
-        { "admin.pem", check_identity },
-    };
     int rc = server_files_make_dir(config, msg);
 
-    for (size_t i = 0; i < sizeof files / sizeof *files && rc == 0; i++) {
+    for (size_t i = 0; i < (disks->is_sealed ? 1 : N_FILES) && rc == 0; i++) {
         rc = restore(disks, config, &files[i], msg);
     }
     return rc;
@@ -144,35 +163,46 @@ const char *server_copies_dir(struct server_disks *disks)
 
 /* --------------------------------------------------- the nodes' saved maps */
 
-/* Call `use` with the path of a cluster.conf that matches the saved maps. */
-static int with_saved(struct server_disks *disks,
-                      int (*use)(const char *path,
-                                 void *context,
-                                 struct errmsg *msg),
-                      void *context,
-                      struct errmsg *msg)
+typedef int use_fn(const char *path, void *context, struct errmsg *msg);
+
+/* Call `use` with the path of what gabion-storaged prints for `words`. */
+static int with_output(const char *const *words,
+                       use_fn *use,
+                       void *context,
+                       struct errmsg *msg)
 {
-    const char *words[HOST_DISKS_MAX + 3] = { "--server-step",
-                                              "print-cluster" };
     int output = memfd_create(SERVER_CONF, MFD_CLOEXEC);
-    size_t n = 2;
+    char path[32];
     int rc;
 
     if (output < 0) {
         return server_files_describe(-errno, "memfd_create", msg);
     }
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", output);
+    rc = server_programs_run_tool(words, output, msg);
+    if (rc == 0) {
+        rc = use(path, context, msg);
+    }
+    (void)close(output);
+    return rc;
+}
+
+/* Call `use` with the path of a cluster.conf that matches the saved maps. */
+static int with_saved(struct server_disks *disks,
+                      use_fn *use,
+                      void *context,
+                      struct errmsg *msg)
+{
+    const char *words[HOST_DISKS_MAX + 3] = { "--server-step",
+                                              "print-cluster" };
+    size_t n = 2;
+
     for (size_t i = 0; i < disks->n; i++) {
         if (disks->list[i].node != 0) {
             words[n++] = server_files_data(disks, &disks->list[i]);
         }
     }
-    rc = server_programs_run_tool(words, output, msg);
-    if (rc == 0) {
-        rc = use(arena_printf(&disks->arena, "/proc/self/fd/%d", output),
-                 context, msg);
-    }
-    (void)close(output);
-    return rc;
+    return with_output(words, use, context, msg);
 }
 
 static int load_conf(const char *path, void *ret_conf, struct errmsg *msg)
@@ -185,6 +215,22 @@ int server_copies_load_saved(struct server_disks *disks,
                              struct errmsg *msg)
 {
     return with_saved(disks, load_conf, ret_conf, msg);
+}
+
+int server_copies_load_current(const struct server_disk *const *list,
+                               size_t n,
+                               struct arena *arena,
+                               struct cluster_map **ret_conf,
+                               struct errmsg *msg)
+{
+    const char *words[HOST_DISKS_MAX + 3] = { "--server-step",
+                                              "print-current" };
+
+    for (size_t i = 0; i < n; i++) {
+        words[2 + i] = arena_printf(arena, "%s/" SERVER_NODE_PREFIX "%" PRIu32,
+                                    list[i]->path, list[i]->node);
+    }
+    return with_output(words, load_conf, ret_conf, msg);
 }
 
 static int copy_conf(const char *path, void *target, struct errmsg *msg)
@@ -209,7 +255,11 @@ int server_copies_rebuild_conf(struct server_disks *disks, struct errmsg *msg)
         if (!server_files_is_missing(path)) {
             return 0;
         }
-        target = server_files_is_missing(authority) ? target : path;
+        if (!server_files_is_missing(authority) ||
+            !server_files_is_missing(
+                server_files_path(disks, disk->config, KEY_STORE_VAULT))) {
+            target = path;
+        }
     }
     if (authority == NULL) {
         return 0;

@@ -1,5 +1,6 @@
 /* The cluster's files, of which each disk of `gabion server` has a copy:
- * cluster.conf, data.key, authority.pem and admin.pem. */
+ * cluster.conf and, unless they are sealed (server_keys.h), data.key,
+ * authority.pem and admin.pem. */
 #pragma once
 
 #include "ctl/server/server_disks.h"
@@ -13,6 +14,10 @@
 MUST_CHECK int server_copies_restore(struct server_disks *disks,
                                      const char *config,
                                      struct errmsg *msg);
+
+/* Whether `path`, which ends in the name of one of these files, can be loaded.
+ */
+bool server_copies_is_intact(const char *path);
 
 /* The directory of the cluster's files on an ACTIVE disk; NULL: there is none.
  */
@@ -30,3 +35,11 @@ MUST_CHECK int server_copies_rebuild_conf(struct server_disks *disks,
 MUST_CHECK int server_copies_load_saved(struct server_disks *disks,
                                         struct cluster_map **ret_conf,
                                         struct errmsg *msg);
+
+/* Like server_copies_load_saved(), but with the current policy, and from the
+ * `n` disks of `list` only. */
+MUST_CHECK int server_copies_load_current(const struct server_disk *const *list,
+                                          size_t n,
+                                          struct arena *arena,
+                                          struct cluster_map **ret_conf,
+                                          struct errmsg *msg);

@@ -11,6 +11,7 @@
 #include "ctl/cluster/create.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_files.h"
+#include "ctl/server/server_keys.h"
 #include "ctl/server/server_state.h"
 #include "ctl/server/server_welcome.h"
 
@@ -154,13 +155,17 @@ static int assign_all(struct server_disks *disks,
 /* An earlier attempt may have been killed between writing and syncing them. */
 static int sync_files(struct server_disks *disks,
                       const char *config,
+                      const char *secrets,
                       struct errmsg *msg)
 {
-    static const char *const names[] = { SERVER_CONF, NODE_FILES_KEYS };
+    const char *const paths[] = {
+        server_files_path(disks, config, SERVER_CONF),
+        server_files_path(disks, secrets, NODE_FILES_KEYS),
+    };
     int rc = 0;
 
-    for (size_t i = 0; i < sizeof names / sizeof *names && rc == 0; i++) {
-        const char *path = server_files_path(disks, config, names[i]);
+    for (size_t i = 0; i < sizeof paths / sizeof *paths && rc == 0; i++) {
+        const char *path = paths[i];
         int fd = open(path, O_RDONLY | O_CLOEXEC);
 
         rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
@@ -176,6 +181,7 @@ int server_create_run(struct server_disks *disks, struct errmsg *msg)
 {
     const char *config = server_files_config(disks, &disks->list[0]);
     struct cluster_map *conf = NULL;
+    const char *secrets = NULL;
     int rc = check_dirs(disks, msg);
 
     for (size_t i = 0; i < disks->n && rc == 0; i++) {
@@ -188,10 +194,15 @@ int server_create_run(struct server_disks *disks, struct errmsg *msg)
         rc = begin_cluster(disks, &conf, msg);
     }
     if (rc == 0) {
-        rc = create_secrets(disks, config, msg);
+        disks->cluster = conf->id;
+        rc = server_state_open(disks, msg);
     }
     if (rc == 0) {
-        rc = sync_files(disks, config, msg);
+        secrets = server_keys_plan(disks, conf);
+        rc = create_secrets(disks, secrets, msg);
+    }
+    if (rc == 0) {
+        rc = sync_files(disks, config, secrets, msg);
     }
     if (rc == 0) {
         rc = assign_all(disks, conf, msg);

@@ -12,11 +12,13 @@
 #include "cli/node_files.h"
 #include "ctl/host/host_container.h"
 #include "ctl/host/host_mounts.h"
+#include "ctl/server/key_store.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_create.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_history.h"
+#include "ctl/server/server_keys.h"
 #include "ctl/server/server_serial.h"
 #include "ctl/server/server_state.h"
 #include "ctl/server/server_successor.h"
@@ -205,6 +207,11 @@ int server_disks_furnish(struct server_disks *disks,
     int rc = server_copies_restore(disks, disk->config, msg);
 
     assert(disk->state == DISK_OPEN && disk->node == 0);
+    /* A disk without a vault causes a deal. */
+    if (rc == 0 && disks->is_sealed) {
+        rc = server_files_remove(
+            server_files_path(disks, disk->config, KEY_STORE_VAULT), msg);
+    }
     for (size_t i = 0; i < disks->n && rc == 0; i++) {
         const struct server_disk *other = &disks->list[i];
 
@@ -247,6 +254,9 @@ static int prepare(struct server_disks *disks,
     int rc = server_address_read(disks, disk, &address, msg);
 
     if (rc != -EEXIST) {
+        rc = server_keys_furnish(disks, disk, msg);
+    }
+    if (rc == 0) {
         rc = server_copies_restore(disks, disk->config, msg);
     }
     if (rc == 0) {
@@ -482,7 +492,7 @@ static int open_existing(struct server_disks *disks,
         errmsg_set(msg,
                    "this machine has served a cluster from these directories, "
                    "but none of its disks can be used: mount them. To create a "
-                   "new, empty cluster instead, first run 'rm -r %s'",
+                   "new, empty cluster instead, first run 'rm %s/record'",
                    disks->record->dir);
     } else {
         errmsg_set(
@@ -509,8 +519,11 @@ int server_disks_open(struct server_disks *disks,
     if (rc == 0) {
         rc = server_address_choose(disks, msg);
     }
-    if (rc == 0) {
+    if (rc == 0 && !disks->is_new) {
         rc = server_state_open(disks, msg);
+    }
+    if (rc == 0) {
+        rc = server_keys_open(disks, msg);
     }
     if (rc == 0) {
         rc = server_history_open(disks, msg);

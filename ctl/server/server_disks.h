@@ -2,11 +2,10 @@
  * their mount points do not matter, and any of them may be absent:
  *
  *   DIR/node-ID/   the data directory of a node
- *   DIR/config/    that node's files (cli/node_files.h), and a copy of the
- *                  cluster's. With --dir, all disks share one directory.
- *   DIR/takeovers  see server_history.h
- *   DIR/serial     see server_serial.h
- *   DIR/incoming/  see server_successor.h
+ *   DIR/config/    that node's files (cli/node_files.h), and the
+ *                  cluster's (server_keys.h). With --dir, all disks share one
+ * directory. DIR/takeovers  see server_history.h DIR/serial     see
+ * server_serial.h DIR/incoming/  see server_successor.h
  *
  * 1. An empty directory may be a mount point without its disk. It gets a node
  *    only while the cluster is created, or on request.
@@ -49,6 +48,7 @@ struct server_disk {
     uint32_t node;       /* 0: it is empty */
     char *address;       /* of the node, once its files are prepared */
     const char *history; /* see server_history.h */
+    int map_watch;       /* of its data directory, in `file_watch`; 0: none */
 };
 
 struct server_disks {
@@ -62,10 +62,15 @@ struct server_disks {
     uint32_t issuer;     /* the node that runs the certificate authority */
     const char *history; /* the newest one known */
 
+    /* See server_keys.h. */
+    bool is_sealed;
+    uint64_t shape; /* of the map, at the last decision */
+
     /* See server_state.h. */
     struct local_server *record;
     int record_lock;   /* owned; or -1 */
     int file_watch;    /* owned: an inotify descriptor; or -1 */
+    int store_watch;   /* of the server's directory, in `file_watch`; 0: none */
     const char *files; /* the directory with admin.pem, for the children */
     const char *seeds; /* comma-separated addresses */
 
@@ -77,7 +82,7 @@ struct server_disks {
  *
  * Errors: -EBUSY another server has a disk; -EEXIST the disks contradict each
  * other; -ENOENT none can be used; -ENODEV a required one is not mounted;
- * -EADDRINUSE; -EINVAL; those of the filesystem */
+ * -ENOKEY; -EADDRINUSE; -EINVAL; those of the filesystem */
 MUST_CHECK int server_disks_open(struct server_disks *disks,
                                  const struct server_options *options,
                                  struct errmsg *msg);

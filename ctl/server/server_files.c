@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -97,6 +98,19 @@ int server_files_remove(const char *path, struct errmsg *msg)
     }
     return server_files_describe(
         unlink(path) == 0 ? fd_sync_parent(path) : -errno, path, msg);
+}
+
+int server_files_put_link(const char *target,
+                          const char *path,
+                          struct errmsg *msg)
+{
+    char draft[PATH_MAX + 16];
+
+    (void)snprintf(draft, sizeof draft, "%s.%d", path, getpid());
+    (void)unlink(draft);
+    return server_files_describe(
+        symlink(target, draft) == 0 && rename(draft, path) == 0 ? 0 : -errno,
+        path, msg);
 }
 
 int server_files_issue(struct server_disks *disks,

@@ -41,6 +41,11 @@ MUST_CHECK int server_files_describe(int rc,
 MUST_CHECK int server_files_make_dir(const char *path, struct errmsg *msg);
 MUST_CHECK int server_files_remove(const char *path, struct errmsg *msg);
 
+/* Atomically make `path` a link to `target`. This does not sync. */
+MUST_CHECK int server_files_put_link(const char *target,
+                                     const char *path,
+                                     struct errmsg *msg);
+
 /* Issue the identity `path` unless it exists. */
 MUST_CHECK int server_files_issue(struct server_disks *disks,
                                   const char *config,

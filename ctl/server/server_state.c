@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <ftw.h>
 #include <inttypes.h>
 #include <string.h>
@@ -13,6 +14,7 @@
 #include "ctl/host/host_mounts.h"
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
+#include "ctl/server/server_keys.h"
 
 static_assert(LOCAL_SERVER_DISKS_MAX >= HOST_DISKS_MAX,
               "each disk needs a line");
@@ -123,6 +125,10 @@ void server_state_forget_former(struct server_disks *disks)
         drop(record, 0, disks->list[i].path);
         if (record->n_disks > 0) {
             save(record);
+        } else if (!server_files_is_missing(server_files_path(
+                       disks, record->dir, NODE_FILES_KEYS))) {
+            /* Its disks may only have been put aside, and need these keys. */
+            (void)unlink(server_files_path(disks, record->dir, "record"));
         } else {
             /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread */
             (void)nftw(record->dir, remove_entry, 1, FTW_DEPTH | FTW_PHYS);
@@ -171,29 +177,18 @@ int server_state_open(struct server_disks *disks, struct errmsg *msg)
     return 0;
 }
 
-static int put_link(struct server_disks *disks,
-                    const char *target,
-                    const char *path,
-                    struct errmsg *msg)
-{
-    const char *draft = arena_printf(&disks->arena, "%s.%d", path, getpid());
-
-    (void)unlink(draft);
-    return server_files_describe(
-        symlink(target, draft) == 0 && rename(draft, path) == 0 ? 0 : -errno,
-        path, msg);
-}
-
-/* With --dir, the owner has chosen the only place of the keys. */
+/* Sealed keys are there already. With --dir, the owner has chosen their only
+ * place. */
 static int copy_files(struct server_disks *disks,
                       const char *config,
                       struct errmsg *msg)
 {
     static const char *const names[] = { SERVER_CONF, "admin.pem",
                                          "authority.pem" };
+    size_t n = disks->is_sealed ? 1 : sizeof names / sizeof *names;
     int rc = 0;
 
-    for (size_t i = 0; i < sizeof names / sizeof *names && rc == 0; i++) {
+    for (size_t i = 0; i < n && rc == 0; i++) {
         const char *from = server_files_path(disks, config, names[i]);
         const char *to = server_state_path(disks, names[i]);
 
@@ -201,7 +196,7 @@ static int copy_files(struct server_disks *disks,
             rc = node_files_copy(from, to, msg);
         } else if (strcmp(config, host_mounts_canonical(disks->record->dir,
                                                         &disks->arena)) != 0) {
-            rc = put_link(disks, from, to, msg);
+            rc = server_files_put_link(from, to, msg);
         }
     }
     return rc;
@@ -231,7 +226,7 @@ static int put_survivor(struct server_disks *disks,
     if (path == NULL) {
         return server_files_describe(-EACCES, SURVIVOR, msg);
     }
-    rc = has_survivor(disks, name) ? 0 : put_link(disks, name, path, msg);
+    rc = has_survivor(disks, name) ? 0 : server_files_put_link(name, path, msg);
     return rc == 0 ? server_files_describe(fd_sync_parent(path), path, msg)
                    : rc;
 }
@@ -274,7 +269,7 @@ static int claim_current(struct server_disks *disks, struct errmsg *msg)
 
     return local_server_is_running(link, &disks->arena)
                ? 0
-               : put_link(disks, disks->record->dir, link, msg);
+               : server_files_put_link(disks->record->dir, link, msg);
 }
 
 /* If the operands had only paths that the record has forgotten, a start would
@@ -318,24 +313,54 @@ void server_state_expect(struct server_disks *disks,
 }
 
 /* Polling the files would stall the server on a disk that hangs. */
-static void watch_files(struct server_disks *disks, const char *config)
+static int watch(struct server_disks *disks, const char *dir)
 {
+    int id;
+
     if (disks->file_watch < 0) {
         disks->file_watch = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
     }
-    if (disks->file_watch < 0 ||
-        inotify_add_watch(disks->file_watch, config,
-                          IN_CLOSE_WRITE | IN_MOVED_TO) < 0) {
+    id = disks->file_watch >= 0
+             ? inotify_add_watch(disks->file_watch, dir,
+                                 IN_CLOSE_WRITE | IN_MOVED_TO)
+             : -1;
+    if (id < 0) {
         (void)fprintf(stderr,
                       "warning: cannot watch %s, so send SIGHUP after "
-                      "replacing admin.pem: %s\n",
-                      config, err_text(-errno));
+                      "changing a key or the policy: %s\n",
+                      dir, err_text(-errno));
     }
+    return id < 0 ? 0 : id;
+}
+
+static void watch_files(struct server_disks *disks)
+{
+    disks->store_watch = watch(disks, disks->record->dir);
+    for (size_t i = 0; i < disks->n && disks->store_watch != 0; i++) {
+        struct server_disk *disk = &disks->list[i];
+
+        if (disk->state == DISK_ACTIVE) {
+            (void)watch(disks, disk->config);
+            disk->map_watch = watch(disks, server_files_data(disks, disk));
+        }
+    }
+}
+
+/* Unless the keys are sealed, the server's directory only has copies. */
+static bool changes_key(const struct server_disks *disks,
+                        const struct inotify_event *event)
+{
+    return (event->mask & IN_Q_OVERFLOW) != 0 ||
+           (event->len > 0 &&
+            (disks->is_sealed || event->wd != disks->store_watch) &&
+            fnmatch("@(admin.pem|authority.pem|" NODE_FILES_KEYS ")",
+                    event->name, FNM_EXTMATCH) == 0);
 }
 
 void server_state_follow(struct server_disks *disks)
 {
     alignas(struct inotify_event) char events[4096];
+    bool has_new_map[HOST_DISKS_MAX] = { false };
     bool has_changed = false;
     ssize_t size;
 
@@ -343,16 +368,22 @@ void server_state_follow(struct server_disks *disks)
            (size = read(disks->file_watch, events, sizeof events)) > 0) {
         for (const char *at = events; at < events + size;) {
             const struct inotify_event *event = (const void *)at;
+            bool is_map = event->len > 0 && strcmp(event->name, "map") == 0;
 
-            has_changed |=
-                (event->mask & IN_Q_OVERFLOW) != 0 ||
-                (event->len > 0 && (strcmp(event->name, "admin.pem") == 0 ||
-                                    strcmp(event->name, "authority.pem") == 0));
+            has_changed |= changes_key(disks, event);
+            for (size_t i = 0; i < disks->n && is_map; i++) {
+                has_new_map[i] |= event->wd == disks->list[i].map_watch;
+            }
             at += sizeof *event + event->len;
         }
     }
     if (has_changed) {
         server_state_publish(disks);
+    }
+    for (size_t i = 0; i < disks->n; i++) {
+        if (has_new_map[i] && disks->list[i].state == DISK_ACTIVE) {
+            server_keys_follow_map(disks, &disks->list[i]);
+        }
     }
 }
 
@@ -374,14 +405,15 @@ void server_state_publish(struct server_disks *disks)
             n_active++;
         }
     }
+    if (disks->config == NULL && disks->record_lock >= 0) {
+        watch_files(disks);
+    }
+    server_keys_update(disks);
     if (disks->record_lock < 0) {
         return;
     }
     if (n_active > 1 && put_survivor(disks, ANY_SURVIVOR, &why) != 0) {
         warn(&why);
-    }
-    if (disks->config == NULL) {
-        watch_files(disks, config);
     }
     if (copy_files(disks, config, &why) != 0 ||
         claim_current(disks, &why) != 0) {

@@ -1,6 +1,6 @@
 /* Keeps the server's directory on the system disk (cli/local_server.h) up to
- * date. The cluster needs none of it, so the server runs with a warning if the
- * directory cannot be written. */
+ * date. The server runs with a warning if the directory cannot be written,
+ * unless its keys are sealed (server_keys.h). */
 #pragma once
 
 #include "ctl/server/server_disks.h"
@@ -22,11 +22,13 @@ void server_state_expect(struct server_disks *disks,
                          const struct server_disk *disk,
                          uint32_t node);
 
-/* Record the ACTIVE disks, copy the files that commands need, and set
- * `disks->files` and `disks->seeds`. Does nothing if no disk is ACTIVE. */
+/* Record the ACTIVE disks, update their keys, copy the files that commands
+ * need, and set `disks->files` and `disks->seeds`. Does nothing if no disk is
+ * ACTIVE. */
 void server_state_publish(struct server_disks *disks);
 
-/* Publish again if an identity has been replaced on the disk. It does not wait.
+/* Publish again if a key file has changed, and follow the nodes' maps. It does
+ * not wait.
  */
 void server_state_follow(struct server_disks *disks);
 

@@ -8,6 +8,7 @@
 #include "cli/local_server.h"
 #include "common/disk_outages.h"
 #include "common/rpc_address.h"
+#include "ctl/host/host_control.h"
 #include "ctl/status/change_check.h"
 
 struct errmsg status_disks_path(ProtobufCBinaryData bytes)
@@ -290,10 +291,30 @@ static struct errmsg describe_outages(const struct disk *disk)
     return text;
 }
 
+static struct errmsg read_reminder(const struct cluster_map *map)
+{
+    const struct local_server_query query = { .cluster = map->id,
+                                              .is_running = true };
+    struct arena arena = { 0 };
+    const struct local_server *server =
+        map->id != 0 ? local_server_find(query, &arena) : NULL;
+    struct errmsg reminder = read_reason(
+        server != NULL ? arena_printf(&arena, "%s/" HOST_REMINDER, server->dir)
+                       : NULL);
+
+    arena_close(&arena);
+    return reminder;
+}
+
 void status_disks_warn(const struct cluster_status *status,
                        status_warning_cb *report,
                        void *context)
 {
+    const struct errmsg reminder = read_reminder(status->map);
+
+    if (reminder.text[0] != '\0') {
+        report(reminder.text, context);
+    }
     for (size_t i = 0; i < status->map->n_nodes * NODE_DISKS; i++) {
         const struct disk disk = get_disk(status, i);
 

@@ -52,7 +52,8 @@ void status_disks_warn_down(const struct cluster_status *status,
                             status_warning_cb *report,
                             void *context);
 
-/* Call `report` for each disk whose errors accumulate. */
+/* Call `report` for each disk whose errors accumulate, and if those of this
+ * machine's server have its keys. */
 void status_disks_warn(const struct cluster_status *status,
                        status_warning_cb *report,
                        void *context);

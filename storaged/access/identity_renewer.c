@@ -2,8 +2,10 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "cluster/identity/renewal.h"
 #include "common/clock.h"
@@ -231,7 +233,11 @@ static int save(void *context,
 {
     struct identity_renewer *renewer = context;
     struct errmsg msg = { "out of memory" };
-    int rc = key_request_save(key, certificates, renewer->own, &msg);
+    char target[PATH_MAX] = "";
+    bool is_link = readlink(renewer->own, target, sizeof target - 1) > 0 &&
+                   target[0] == '/';
+    int rc = key_request_save(key, certificates,
+                              is_link ? target : renewer->own, &msg);
 
     if (rc != 0) {
         log_warn("cannot save the renewed certificate error=\"%s\"", msg.text);

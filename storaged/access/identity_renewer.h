@@ -5,8 +5,9 @@
  * it.
  *
  * The node cannot write to /etc, so it stores a renewed identity as
- * `identity.pem` in its data directory. Of that file and the configured one, it
- * uses the one that was issued later, among those that are valid. */
+ * `identity.pem` in its data directory, or where an absolute link of that name
+ * leads. Of that file and the configured one, it uses the one that was issued
+ * later, among those that are valid. */
 #pragma once
 
 #include <stdint.h>

@@ -121,6 +121,7 @@ unit_tests = {
   'ctl/notify/test_notice_sender.c': [],
   'ctl/server/test_server_state.c': ['lib/host_dirs.c'],
   'ctl/server/test_takeover.c': [],
+  'ctl/server/test_vault.c': [],
   'ctl/host/test_host.c': [],
   'ctl/util/test_host_alias.c': [],
   'ctl/util/test_program.c': [],

@@ -47,7 +47,7 @@ foreach library : product
 endforeach
 image = shared_module('image', 'image/locals.c', include_directories: root,
   link_args: image_args + static_sqlite, link_depends: [link_options] + image_parts + product,
-  dependencies: [protobuf_c, raft, openssl, jansson, isal, jerasure, zstd, fuse3, cc.find_library('m'), fast_linker])
+  dependencies: [protobuf_c, raft, openssl, gfshare, jansson, isal, jerasure, zstd, fuse3, cc.find_library('m'), fast_linker])
 
 simulation = executable('simulation', sim_sources, include_directories: root, export_dynamic: true,
   dependencies: [protobuf_c, isal, jansson, sqlite3, fast_linker])

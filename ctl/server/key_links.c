@@ -1,0 +1,284 @@
+#include "ctl/server/key_links.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/node_files.h"
+#include "common/fd_io.h"
+#include "ctl/server/server_files.h"
+
+#define N_NAMES (VAULT_CONFIRMED + 2u)
+
+/* Drafts, damaged files and the backups of editors. */
+#define LEFTOVERS \
+    "@(" NODE_FILES_KEYS "|authority.pem|admin.pem|node-+([0-9]).pem)*"
+
+bool key_links_is_file(const char *path)
+{
+    struct stat status;
+
+    return lstat(path, &status) == 0 && S_ISREG(status.st_mode);
+}
+
+/* The names that are links in the disk's `config`. */
+static const char *name_at(struct key_store *store,
+                           const struct server_disk *disk,
+                           size_t index)
+{
+    if (index < VAULT_CONFIRMED) {
+        return key_store_names[index];
+    }
+    return index == VAULT_CONFIRMED
+               ? KEY_STORE_RECOVERY
+               : arena_printf(&store->arena, "node-%" PRIu32 ".pem",
+                              disk->node);
+}
+
+static const char *in_data(struct key_store *store,
+                           const struct server_disk *disk,
+                           const char *name)
+{
+    return arena_printf(&store->arena,
+                        "%s/" SERVER_NODE_PREFIX "%" PRIu32 "/%s", disk->path,
+                        disk->node, name);
+}
+
+/* ------------------------------------------------------------------ wiping */
+
+/* Open a file that is about to lose its name, for wipe(). */
+static int hold(const char *path)
+{
+    return open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+}
+
+/* Overwrite the file's blocks if `rc` shows that it is durably gone, and close
+ * it. Returns `rc`. */
+static int wipe(int fd, int rc, struct arena *arena)
+{
+    struct stat status;
+
+    if (fd < 0) {
+        return rc;
+    }
+    if (rc == 0 && fstat(fd, &status) == 0 && status.st_nlink == 0 &&
+        fd_pwrite_all(fd, arena_alloc(arena, (size_t)status.st_size),
+                      (size_t)status.st_size, 0) == 0) {
+        (void)fsync(fd);
+    }
+    (void)close(fd);
+    return rc;
+}
+
+int key_links_put_vault(struct key_store *store,
+                        const char *config,
+                        const struct vault *vault,
+                        struct errmsg *msg)
+{
+    const char *path = key_store_path(store, config, KEY_STORE_VAULT);
+    struct vault full = *vault;
+    const char *text = NULL;
+    int rc;
+    int fd;
+
+    memcpy(full.items, store->items, sizeof full.items);
+    rc = vault_print(&full, &store->recovery, &store->arena, &text);
+    if (rc != 0) {
+        return server_files_describe(rc, path, msg);
+    }
+    fd = hold(path);
+    return wipe(fd, node_files_put(path, text, msg), &store->arena);
+}
+
+/* ------------------------------------------------------------------- links */
+
+/* A server that was killed may have left the store's file, or the vault,
+ * without a durable name. */
+static int sync_places(const char *path, const char *target, struct errmsg *msg)
+{
+    int rc = server_files_describe(fd_sync_parent(target), target, msg);
+
+    return rc == 0 ? server_files_describe(fd_sync_parent(path), path, msg)
+                   : rc;
+}
+
+static int put_link(struct key_store *store,
+                    const char *path,
+                    const char *name,
+                    struct errmsg *msg)
+{
+    const char *target = key_store_path(store, store->dir, name);
+    char old[PATH_MAX] = "";
+    int rc;
+    int fd;
+
+    if (readlink(path, old, sizeof old - 1) > 0 && strcmp(old, target) == 0) {
+        return 0;
+    }
+    fd = hold(path);
+    rc = key_links_is_file(path) ? sync_places(path, target, msg) : 0;
+    if (rc == 0) {
+        rc = server_files_put_link(target, path, msg);
+    }
+    if (rc == 0) {
+        rc = server_files_describe(fd_sync_parent(path), path, msg);
+    }
+    return wipe(fd, rc, &store->arena);
+}
+
+int key_links_add(struct key_store *store,
+                  const struct server_disk *disk,
+                  struct errmsg *msg)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < N_NAMES && rc == 0; i++) {
+        const char *name = name_at(store, disk, i);
+        const char *path = key_store_path(store, disk->config, name);
+
+        rc = key_links_is_file(path) ? 0 : put_link(store, path, name, msg);
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------ moving */
+
+static int remove_leftover(struct key_store *store,
+                           const char *path,
+                           struct errmsg *msg)
+{
+    int rc;
+    int fd;
+
+    if (!key_links_is_file(path)) {
+        return 0;
+    }
+    rc = key_store_set_aside(store, path, strrchr(path, '/') + 1, msg);
+    if (rc == 0) {
+        rc = sync_places(path, key_store_path(store, store->dir, "."), msg);
+    }
+    fd = hold(path);
+    return wipe(fd, rc == 0 ? server_files_remove(path, msg) : rc,
+                &store->arena);
+}
+
+static int is_leftover(const struct dirent *entry)
+{
+    return fnmatch(LEFTOVERS, entry->d_name, FNM_EXTMATCH) == 0;
+}
+
+static int remove_leftovers(struct key_store *store,
+                            const char *config,
+                            struct errmsg *msg)
+{
+    struct dirent **entries = NULL;
+    int n = scandir(config, &entries, is_leftover, alphasort);
+    int rc = n < 0 ? server_files_describe(-errno, config, msg) : 0;
+
+    for (int i = 0; i < n; i++) {
+        if (rc == 0) {
+            rc = remove_leftover(
+                store, key_store_path(store, config, entries[i]->d_name), msg);
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return rc;
+}
+
+/* A node accepts no link in a data directory that it has yet to initialize. */
+int key_links_move_renewed(struct key_store *store,
+                           const struct server_disk *disk,
+                           struct errmsg *msg)
+{
+    const char *path = in_data(store, disk, "identity.pem");
+    const char *name =
+        arena_printf(&store->arena, "renewed-%" PRIu32 ".pem", disk->node);
+    int rc =
+        key_links_is_file(path) ? key_store_adopt(store, path, name, msg) : 0;
+
+    if (rc == 0) {
+        rc = remove_leftover(store, in_data(store, disk, "identity.pem.new"),
+                             msg);
+    }
+    return rc != 0 ||
+                   (!key_links_is_file(path) &&
+                    server_files_is_missing(in_data(store, disk, "superblock")))
+               ? rc
+               : put_link(store, path, name, msg);
+}
+
+int key_links_move_out(struct key_store *store,
+                       const struct server_disk *disk,
+                       struct errmsg *msg)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < N_NAMES && rc == 0; i++) {
+        const char *name = name_at(store, disk, i);
+        const char *path = key_store_path(store, disk->config, name);
+
+        /* The store has gathered all but the node's identity. */
+        if (key_links_is_file(path)) {
+            rc = i == N_NAMES - 1 ? key_store_adopt(store, path, name, msg)
+                                  : key_store_set_aside(store, path, name, msg);
+        }
+        if (rc == 0) {
+            rc = put_link(store, path, name, msg);
+        }
+    }
+    if (rc == 0) {
+        rc = key_links_move_renewed(store, disk, msg);
+    }
+    return rc == 0 ? remove_leftovers(store, disk->config, msg) : rc;
+}
+
+/* `source` may be NULL. */
+static int replace_link(const char *path,
+                        const char *source,
+                        struct errmsg *msg)
+{
+    struct stat status;
+
+    if (lstat(path, &status) != 0 || !S_ISLNK(status.st_mode)) {
+        return 0;
+    }
+    return source != NULL && !server_files_is_missing(source)
+               ? node_files_copy(source, path, msg)
+               : server_files_describe(unlink(path) == 0 ? 0 : -errno, path,
+                                       msg);
+}
+
+int key_links_move_in(struct key_store *store,
+                      const struct server_disk *disk,
+                      struct errmsg *msg)
+{
+    int rc;
+
+    /* Without a vault, any links are the owner's. */
+    if (server_files_is_missing(
+            key_store_path(store, disk->config, KEY_STORE_VAULT))) {
+        return 0;
+    }
+    rc = replace_link(in_data(store, disk, "identity.pem"),
+                      arena_printf(&store->arena, "%s/renewed-%" PRIu32 ".pem",
+                                   store->dir, disk->node),
+                      msg);
+    for (size_t i = 0; i < N_NAMES && rc == 0; i++) {
+        const char *name = name_at(store, disk, i);
+
+        rc = replace_link(key_store_path(store, disk->config, name),
+                          i != VAULT_CONFIRMED
+                              ? key_store_path(store, store->dir, name)
+                              : NULL,
+                          msg);
+    }
+    return rc;
+}

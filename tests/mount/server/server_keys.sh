@@ -1,0 +1,94 @@
+#!/bin/bash
+# One disk of `gabion server` yields no key, and no loss that the policy survives loses one.
+# shellcheck source=tests/mount/server/server_lib.sh
+. "$(dirname "$0")/server_lib.sh" "$@"
+
+state=$work/state/gabion-server/current
+reminder='gabion keys confirm'
+
+serve() {
+    start "$@" --dashboard no
+}
+
+store_encrypted() {
+    s3 photos -X PUT
+    s3 photos/cat -T "$work/cat" -H 'x-amz-server-side-encryption: AES256'
+}
+
+# has_no_secret DISK...: no private key, no data key, and not the secret of the S3 users
+has_no_secret() {
+    python3 -c 'import pathlib, sys
+secrets = [b"PRIVATE KEY", bytes.fromhex(sys.argv[1]), *(key.encode() for key in sys.argv[2].split()[1::2])]
+files = [f for disk in sys.argv[3:] for f in pathlib.Path(disk).rglob("*") if f.is_file() and not f.is_symlink()]
+sys.exit(" ".join(str(f) for f in files for data in [f.read_bytes()] if any(s in data for s in secrets)) or None)' \
+        "$(gabion s3 user secret | cut -d' ' -f2)" "$(cat "$state/data.key")" "$@"
+}
+
+# yields DISK...: on another machine
+yields() {
+    rm -rf copies
+    mkdir copies
+    for disk; do
+        mkdir -p "copies/$disk/config"
+        cp "$disk/config/vault" "copies/$disk/config/"
+    done
+    "$build/ctl/gabion" keys export copies/keys "${@/#/copies/}" 2>/dev/null && cmp "$state/data.key" copies/keys/data.key
+}
+
+has_keys() {
+    [ -s "$1/config/data.key" ] && [ ! -L "$1/config/data.key" ]
+}
+
+head -c 1M /dev/urandom >"$work/cat"
+
+echo "the keys stay on a single disk until the recovery key is confirmed"
+serve one
+has_keys one && status_has "$reminder" || fail "no reminder: $(gabion status)"
+expect_error "$reminder" gabion policy / default,encrypted
+gabion keys show >"$work/recovery"
+expect_error 'is not the recovery key' gabion keys confirm < <(tr 0-7 1-8 <"$work/recovery")
+has_keys one || fail "a wrong key is accepted"
+cp -p one/config/data.key{,.damaged}
+cp -p one/config/node-1.pem one/node-1/identity.pem
+gabion keys confirm <"$work/recovery"
+! status_has "$reminder" || fail "the reminder stays"
+store_encrypted
+has_no_secret one && ! yields one || fail "the disk has a secret"
+stop
+rm -r "$work/state/gabion-server"
+refuses --recovery-key one
+serve one --recovery-key "$work/recovery"
+has_object && has_no_secret one || fail "the recovery key does not restore the server"
+stop
+
+echo "a server that may forget its directory keeps them too, and converts elsewhere"
+GABION_CONTAINER=1 serve a b c --policy ec:2+1
+has_keys a && status_has "$reminder" || fail "the keys have left the disks"
+stop
+serve a b c
+store_encrypted
+has_no_secret a b c && yields a b && yields c a && ! yields b || fail "the server has not converted"
+
+echo "a new data key reaches the vaults, and a replaced disk's share is void"
+echo "2 $(openssl rand -hex 32)" >>b/config/data.key
+wait_until 60 yields a c || fail "the disks lack the new key"
+stop
+mv c old
+serve a b c --replace c
+yields b c && ! yields old a || fail "no new shares were dealt"
+gabion repair >/dev/null
+stop
+
+echo "the system disk and a data disk are lost"
+rm -r "$work/state/gabion-server"
+serve b c
+has_object && has_no_secret b c && yields a b || fail "two disks do not restore the server"
+stop
+
+echo "the keys return if a policy can leave one disk"
+serve a b c
+gabion config set policy copies:3 >/dev/null
+wait_until 60 status_has "$reminder" || fail "no reminder: $(gabion status)"
+has_keys a && has_keys c && has_object || fail "one disk is not enough"
+stop
+loads=()
