@@ -57,7 +57,10 @@ static const char help[] =
     "                   see gabion durability. A later start chooses again only if N\n"
     "                   is higher than the setting min_nines\n"
     "  --metadata DIR   keep the metadata of new nodes there, on a mirrored SSD\n"
-    "  --dir DIR        keep the keys and settings there, instead of on each disk\n"
+    "  --dir DIR        keep the keys and settings there, and no copy on the disks\n"
+    "  --recovery-key FILE\n"
+    "                   for a start with one disk on a machine that lacks the keys:\n"
+    "                   see gabion keys --help\n"
     "  --replace [ID=]DIR\n"
     "                   rebuild the node whose disk is missing on this empty one\n"
     "  --add DIR        add this empty disk to the cluster\n"
@@ -204,6 +207,7 @@ static int check(struct tree_call *call, struct errmsg *msg)
     int rc = read_listen(call, "s3", host, S3_PORT, &options->s3, msg);
 
     options->config = tree_call_option(call, "dir");
+    options->recovery_key = tree_call_option(call, "recovery-key");
     options->metadata = tree_call_option(call, "metadata");
     options->policy = tree_call_option(call, "policy");
     options->s3_config = tree_call_option(call, "s3-config");
@@ -270,7 +274,8 @@ const struct tree_group server_group = {
                  .options = { "address=", "s3=", "s3-config=", "dashboard=",
                               "tls-certificate=", "tls-key=", "login=",
                               "policy=", "nines=", "metadata=", "dir=",
-                              "replace=", "add=", "notify=", "verbose" },
+                              "replace=", "add=", "notify=", "verbose",
+                              "recovery-key=" },
                  .parse_operand = parse_dir,
                  .check = check,
                  .run = run },

@@ -118,7 +118,7 @@ void server_welcome_print_created(struct server_disks *disks,
     char policy[POLICY_TEXT_SIZE];
 
     (void)printf("Created a NEW, EMPTY cluster. Back up its keys in %s.\n",
-                 disks->list[0].config);
+                 disks->is_sealed ? disks->record->dir : disks->list[0].config);
     if (former != NULL && former->n_disks > 0) {
         (void)printf("This machine has served another one from %s.\n",
                      former->disks[0].path);

@@ -84,7 +84,7 @@ mount_tests = {
     'extended': {'certificates': 30, 'clock_certificates': 40, 'encrypted': 35, 'join': 20},
   },
   'server': {
-    'mount': {'server': 25, 'server_first_start': 15, 'server_move': 25},
+    'mount': {'server': 25, 'server_first_start': 15, 'server_keys': 25, 'server_move': 25},
     'extended': {'nines': 25, 'server_disks': 90},
     'long': {'server_changes': 50, 'server_pair': 50},
   },

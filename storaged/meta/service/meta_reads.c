@@ -22,6 +22,7 @@
 #include "storaged/meta/query/meta_read_names.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/query/meta_read_whole.h"
+#include "storaged/meta/service/master_seal.h"
 #include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -44,6 +45,7 @@ struct meta_reads {
     struct healer *healer;               /* borrowed, as the next */
     struct rewriter *rewriter;
     struct coding_search *codings;
+    const struct data_keys *keys;    /* borrowed; may be NULL */
     const struct cluster_view *view; /* borrowed; NULL without a cluster */
 };
 
@@ -467,6 +469,7 @@ static void answer(const struct meta_reads *reads,
     uint64_t session = lease_rules_read(reads->shared_leases, commit_seq,
                                         rpc_request_message(rpc), reply);
 
+    master_seal_open_reply(reads->keys, reply);
     lease_service_reply(reads->lease_service, session, rpc, reply);
     protobuf_c_message_free_unpacked(reply, NULL);
 }
@@ -643,11 +646,13 @@ void meta_reads_serve_stats(struct meta_reads *reads, struct rpc_request *rpc)
 void meta_reads_set_jobs(struct meta_reads *reads,
                          struct healer *healer,
                          struct rewriter *rewriter,
-                         struct coding_search *codings)
+                         struct coding_search *codings,
+                         const struct data_keys *keys)
 {
     reads->healer = healer;
     reads->rewriter = rewriter;
     reads->codings = codings;
+    reads->keys = keys;
 }
 
 void meta_reads_serve(struct meta_reads *reads, struct rpc_request *rpc)
