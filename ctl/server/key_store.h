@@ -10,10 +10,11 @@
 #include "common/err.h"
 #include "ctl/server/vault.h"
 
-#define KEY_STORE_VAULT     "vault"              /* in a `config` */
-#define KEY_STORE_RECOVERY  "recovery.key"       /* in the store */
-#define KEY_STORE_CONFIRMED "recovery.confirmed" /* a copy, once it is saved \
-                                                  */
+#define KEY_STORE_VAULT    "vault"        /* in a `config` */
+#define KEY_STORE_RECOVERY "recovery.key" /* in the store */
+#define KEY_STORE_CONFIRMED                          \
+    "recovery.confirmed" /* a copy, once it is saved \
+                          */
 
 /* The names of the items that are files. */
 extern const char *const key_store_names[VAULT_CONFIRMED];
