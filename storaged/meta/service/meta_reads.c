@@ -349,26 +349,34 @@ static int read_visible_trash(struct meta_reader *reader,
     return rc;
 }
 
+static void hide_secret_in(const struct rpc_request *rpc,
+                           Gabion__InodeInfo *info)
+{
+    struct rpc_caller caller;
+
+    if (info != NULL && info->attr != NULL &&
+        info->attr->ino == FILESYSTEM_ROOT &&
+        rpc_request_caller(rpc, &caller) == 0 &&
+        caller.role.kind == ROLE_CLIENT) {
+        info->attr->has_annotation = info->annotation.len > 0;
+        free(info->annotation.data);
+        info->annotation = (ProtobufCBinaryData){ 0 };
+    }
+}
+
 /* The root's annotation is the master secret of S3, in snapshots too. No entry
- * refers to the root, so only Inspect reaches it. */
+ * refers to the root, so only these two replies can have it. */
 static void hide_secret(const struct rpc_request *rpc,
                         ProtobufCMessage *message)
 {
-    const Gabion__InspectReply *reply = (Gabion__InspectReply *)message;
-    struct rpc_caller caller;
+    if (message->descriptor == &gabion__inspect_reply__descriptor) {
+        const Gabion__InspectReply *reply = (Gabion__InspectReply *)message;
 
-    for (size_t i = 0;
-         rpc_request_method(rpc) == &rpc_meta_inspect && i < reply->n_info;
-         i++) {
-        Gabion__InodeInfo *info = reply->info[i];
-
-        if (info->attr != NULL && info->attr->ino == FILESYSTEM_ROOT &&
-            rpc_request_caller(rpc, &caller) == 0 &&
-            caller.role.kind == ROLE_CLIENT) {
-            info->attr->has_annotation = info->annotation.len > 0;
-            free(info->annotation.data);
-            info->annotation = (ProtobufCBinaryData){ 0 };
+        for (size_t i = 0; i < reply->n_info; i++) {
+            hide_secret_in(rpc, reply->info[i]);
         }
+    } else if (message->descriptor == &gabion__list_by_name_reply__descriptor) {
+        hide_secret_in(rpc, ((Gabion__ListByNameReply *)message)->directory);
     }
 }
 

@@ -25,6 +25,8 @@
 #include "tests/lib/loopback.h"
 #include "tests/run_suite.h"
 
+#include "client/bulk/light_client.h"
+
 #define LAPTOP      "client/laptop/0123456789abcdef"
 #define STREAM      "/gabion.Raft/Messages"
 #define DAY_S       86400
@@ -536,7 +538,25 @@ START_TEST(a_confined_client_has_its_directory_and_nothing_else)
 }
 END_TEST
 
-/* Whether the node knows of the limit. */
+static size_t size_of_listed_annotation(const struct tree_call *call)
+{
+    struct errmsg msg = { "" };
+    struct light_client light = { .rpc = call->rpc,
+                                  .map = call->map,
+                                  .msg = &msg };
+    Gabion__ListByNameReply *reply;
+    size_t size;
+    int rc = CALL_LIST_BY_NAME(light_to_inode(&light, FILESYSTEM_ROOT), &reply,
+                               .ino = FILESYSTEM_ROOT, .limit = 1,
+                               .wants_directory = true);
+
+    light_client_close(&light);
+    ck_assert_msg(rc == 0, "%s", msg.text);
+    size = reply->directory->annotation.len;
+    gabion__list_by_name_reply__free_unpacked(reply, NULL);
+    return size;
+}
+
 START_TEST(no_client_reads_or_sets_the_master_secret)
 {
     struct rpc_client *laptop = connect_as(identity_issue("ours", LAPTOP, 60));
@@ -558,6 +578,8 @@ START_TEST(no_client_reads_or_sets_the_master_secret)
     ck_assert_uint_eq(reply->info[0]->annotation.len, 0);
     gabion__inspect_reply__free_unpacked(reply, NULL);
     ck_assert_int_eq(s3_master_read(&client, &master, &msg), -EACCES);
+    ck_assert_uint_gt(size_of_listed_annotation(&admin), 0);
+    ck_assert_uint_eq(size_of_listed_annotation(&client), 0);
 
     annotate.ino = FILESYSTEM_ROOT;
     op.body_case = GABION__OP__BODY_ANNOTATE;
@@ -573,6 +595,7 @@ START_TEST(no_client_reads_or_sets_the_master_secret)
 }
 END_TEST
 
+/* Whether the node knows of the limit. */
 static bool is_limited(struct rpc_client *rpc, const char *name, uint32_t ops)
 {
     struct cluster_map *newest = fetch_map(rpc);
