@@ -24,9 +24,9 @@
 
 static const char *key_of(const char *path)
 {
-    const char *slash = strchr(path, '/');
+    const char *end = strchrnul(path, '/');
 
-    return slash != NULL ? slash + 1 : "";
+    return *end == '/' ? end + 1 : end;
 }
 
 /* Set `request->bucket`. Errors: -ENOENT it has no default retention */
