@@ -73,6 +73,7 @@ class Policies(Case):
             return {folder for folder in folders
                     if outcome(s3.get_object, Bucket=self.bucket, Key=f"{folder}/1") == "OK"}
 
+        self.allow_public()
         # The first policy precedes its user, and so has no binding, like one of release 0.6.0.
         self.s3.put_bucket_policy(Bucket=self.bucket, Policy=text)
         self.assertEqual(readable(key_command("add", name)), folders)
