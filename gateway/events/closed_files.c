@@ -185,6 +185,22 @@ static int on_file(struct closed_files *files, const struct feed_event *event)
                : 0;
 }
 
+/* Whether its bucket had a default retention at the time of the event. */
+static int covers_event(struct closed_files *files,
+                        const struct feed_event *event,
+                        bool *ret_covers)
+{
+    struct arena arena = { 0 };
+    struct s3_request request = new_request(files->store, &arena);
+    int rc = load_bucket(&request, event->at.path);
+
+    *ret_covers =
+        rc == 0 && !feed_is_before(files->feed, event,
+                                   request.bucket->settings->retention_cursor);
+    arena_close(&arena);
+    return rc == -ENOENT ? 0 : rc;
+}
+
 static int on_event(void *context, const struct feed_event *event)
 {
     struct closed_files *files = context;
@@ -197,7 +213,7 @@ static int on_event(void *context, const struct feed_event *event)
         files->has_gap = true;
         return 0;
     }
-    rc = closed_files_covers(files->store, event->at.path, &is_covered);
+    rc = covers_event(files, event, &is_covered);
     if (!is_covered) {
         return rc;
     }

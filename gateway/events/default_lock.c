@@ -46,17 +46,25 @@ struct turn {
     int64_t saved_ms;
 };
 
-/* Below feature level 5 there is no feed. A gateway's search begins later. */
-static int begin(struct store *store)
+static int find_start(struct arena *arena,
+                      const struct store *store,
+                      Gabion__S3__NotificationStart **ret_start)
 {
-    char name[] = NAME;
+    static char name[] = NAME;
     const struct webhook listener = {
         .name = name,
         .keep_ms = (int64_t)FEED_KEEP_S_MAX * MS_PER_S,
     };
+
+    return progress_find_start(arena, store, &listener, ret_start);
+}
+
+/* Below feature level 5 there is no feed. A gateway's search begins later. */
+static int begin(struct store *store)
+{
     Gabion__S3__NotificationStart *start;
     struct arena arena = { 0 };
-    int rc = progress_find_start(&arena, store, &listener, &start);
+    int rc = find_start(&arena, store, &start);
 
     if (rc == 0) {
         rc = progress_note_rules(store, NAME, start, false);
@@ -70,9 +78,27 @@ int default_lock_begin(struct store *store, const Gabion__S3__Bucket *settings)
     return retention_has_default(settings) ? begin(store) : 0;
 }
 
+enum s3_error default_lock_mark(struct s3_request *request,
+                                struct bucket *bucket,
+                                void *)
+{
+    Gabion__S3__NotificationStart *start;
+    int rc;
+
+    if (!retention_has_default(bucket->settings)) {
+        return S3_OK;
+    }
+    rc = find_start(request->arena, request->store, &start);
+    if (rc == 0) {
+        bucket->settings->retention_cursor = start->cursor;
+    }
+    return s3_fail_errno(request, rc == -EOPNOTSUPP ? 0 : rc);
+}
+
 enum s3_error handle_put_object_lock_with_mounts(struct s3_request *request)
 {
-    enum s3_error error = handle_put_object_lock_configuration(request);
+    enum s3_error error =
+        put_object_lock_configuration(request, default_lock_mark);
     struct bucket *bucket = NULL;
 
     if (error == S3_OK) {

@@ -19,6 +19,11 @@ MUST_CHECK int default_lock_start(struct store *store,
 /* Wait for the thread and free it. NULL is allowed. */
 void default_lock_stop(struct default_lock *lock);
 
+/* Call before storing the settings of a bucket that had no default retention.
+ * If they have one, it spares the files that were closed until now, however
+ * far the thread lags behind. The context is not used. */
+bucket_edit_cb default_lock_mark;
+
 /* Call after storing a bucket's settings. If they have a default retention, it
  * covers all files that mounts close from now on. Without this call, that takes
  * a running gateway up to half a minute. Errors: those of progress.h */

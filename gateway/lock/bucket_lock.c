@@ -11,6 +11,7 @@
 #include "gateway/lock/handlers.h"
 #include "gateway/protocol/encoding.h"
 #include "gateway/protocol/reply.h"
+#include "gateway/store/retention.h"
 #include "gateway/store/retention_names.h"
 
 static bool shards_enforce_locks(struct client *client)
@@ -125,34 +126,43 @@ static enum s3_error parse_configuration(struct s3_request *request,
                               &lock->years);
 }
 
+struct configuration {
+    Gabion__S3__ObjectLock lock;
+    bucket_edit_cb *mark;
+};
+
 static enum s3_error set_configuration(struct s3_request *request,
                                        struct bucket *bucket,
-                                       void *lock)
+                                       void *context)
 {
+    struct configuration *wanted = context;
+    bool had_default = retention_has_default(bucket->settings);
+
     if (bucket->settings->versioning !=
         GABION__S3__BUCKET__VERSIONING__ENABLED) {
         return s3_fail(request, S3_INVALID_BUCKET_STATE,
                        "Enable versioning before object lock.");
     }
-    bucket->settings->object_lock = lock;
-    return S3_OK;
+    bucket->settings->object_lock = &wanted->lock;
+    return had_default ? S3_OK : wanted->mark(request, bucket, NULL);
 }
 
-enum s3_error handle_put_object_lock_configuration(struct s3_request *request)
+enum s3_error put_object_lock_configuration(struct s3_request *request,
+                                            bucket_edit_cb *mark)
 {
-    Gabion__S3__ObjectLock lock = GABION__S3__OBJECT_LOCK__INIT;
+    struct configuration wanted = { GABION__S3__OBJECT_LOCK__INIT, mark };
     const struct xml_node *root;
     enum s3_error error =
         payload_read_xml(request, "ObjectLockConfiguration", &root);
 
     if (error == S3_OK) {
-        error = parse_configuration(request, root, &lock);
+        error = parse_configuration(request, root, &wanted.lock);
     }
     if (error == S3_OK) {
         error = check_level(request);
     }
     if (error == S3_OK) {
-        error = access_update_bucket(request, set_configuration, &lock);
+        error = access_update_bucket(request, set_configuration, &wanted);
     }
     return error == S3_OK ? s3_reply_empty(request, 200) : error;
 }

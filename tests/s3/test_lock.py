@@ -240,6 +240,11 @@ class Mount(LockTestCase):
         source, outside = self.temporary_directory(), self.new_bucket()
         (source / "sub").mkdir()
         (source / "sub/file").write_bytes(b"data")
+        # Another bucket's default makes the gateway follow the feed already.
+        self.s3.put_object_lock_configuration(
+            Bucket=self.new_bucket(ObjectLockEnabledForBucket=True),
+            ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": {
+                "DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}})
         (self.directory / "earlier").write_bytes(b"data")
         run("sync", self.directory / "earlier")
         self.set_default(Mode="GOVERNANCE", Days=2)

@@ -14,6 +14,7 @@
 #include "gateway/auth/users.h"
 #include "gateway/events/default_lock.h"
 #include "gateway/store/protection.h"
+#include "gateway/store/retention.h"
 #include "transfer/s3/apply.h"
 #include "transfer/s3/bucket_settings.h"
 
@@ -125,8 +126,12 @@ static enum s3_error edit_and_encrypt(struct s3_request *request,
                                       struct bucket *bucket,
                                       void *context)
 {
+    bool had_default = retention_has_default(bucket->settings);
     enum s3_error error = edit_bucket(request, bucket, context);
 
+    if (error == S3_OK && !had_default) {
+        error = default_lock_mark(request, bucket, NULL);
+    }
     if (error == S3_OK && bucket->settings->encrypts) {
         error = s3_fail_errno(
             request, protection_encrypt(request->store->client, &bucket->info));
