@@ -16,6 +16,9 @@
 /* A value of Object.content_version that no file has. */
 #define RECORD_NEVER_INTACT UINT64_MAX
 
+/* A value of Admission.bucket_created_ns that no bucket has. */
+#define RECORD_NO_BUCKET INT64_C(-1)
+
 /* Identifies the bytes of a file among all files and times. */
 struct record_bytes {
     uint64_t ino;

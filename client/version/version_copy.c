@@ -231,6 +231,25 @@ static int read_entries(struct copy *copy)
 
 /* ---------------------------------------------------------------- the copy */
 
+/* If only its arrival shows that an upload may be of another bucket
+ * (gateway/access/admission.h), record that: the copy has never moved. */
+static void record_arrival(struct copy *copy, Gabion__S3__Object *record)
+{
+    if ((copy->file.arrived_ns == 0 && !copy->key->has_moved) ||
+        (record->admission == NULL && record->acl == NULL &&
+         record->n_headers == 0)) {
+        return;
+    }
+    if (record->admission == NULL) {
+        record->admission = ARENA_NEW(&copy->arena, Gabion__S3__Admission, 1);
+        gabion__s3__admission__init(record->admission);
+    }
+    if (record->admission->bucket_created_ns == 0 &&
+        record->admission->bucket_ino != copy->key->bucket) {
+        record->admission->bucket_created_ns = RECORD_NO_BUCKET;
+    }
+}
+
 /* Nodes refuse annotations from a squashed client, so its copy gets a new id.
  */
 static struct fs_annotation encode_record(struct copy *copy)
@@ -242,6 +261,7 @@ static struct fs_annotation encode_record(struct copy *copy)
     if (copy->client->is_squashed) {
         return (struct fs_annotation){ 0 };
     }
+    record_arrival(copy, record);
     record_renew(record, (struct record_bytes){ copy->file.ino,
                                                 copy->file.content_version });
     record->content_version = FS_CONTENT_PUBLISHED;

@@ -62,14 +62,14 @@ static enum bucket_kind decode_kind(struct fs_annotation bytes)
 static int examine(struct client *client,
                    uint64_t directory,
                    enum bucket_kind *ret_kind,
-                   uint64_t *ret_parent)
+                   Gabion__Attr *ret_attr)
 {
     const inode_stamp stamp = inode_table_now(client->inodes);
     Gabion__Attr attr = { 0 };
     struct inode *inode = NULL;
     int rc = fs_get_inode(client, directory, &inode, &attr);
 
-    *ret_parent = attr.parent;
+    *ret_attr = attr;
     *ret_kind =
         rc == 0 && attr.has_annotation ? inode_bucket_get(inode) : BUCKET_NONE;
     if (*ret_kind == BUCKET_UNKNOWN) {
@@ -86,9 +86,15 @@ static int examine(struct client *client,
     return rc;
 }
 
+static void note_directory(struct version_key *key, const Gabion__Attr *attr)
+{
+    key->has_moved |= attr->arrived_ns != 0;
+}
+
 /* Find the nearest bucket. `chain[0]` is a directory, each further element
  * becomes the parent of the one before, and `chain[*ret_depth]` the bucket. */
 static int find_bucket(struct client *client,
+                       struct version_key *key,
                        uint64_t chain[DEPTH_MAX + 1],
                        size_t *ret_depth,
                        enum bucket_kind *ret_kind)
@@ -96,7 +102,8 @@ static int find_bucket(struct client *client,
     bool is_above_root = false;
 
     for (size_t i = 0; i < DEPTH_MAX && chain[i] != FILESYSTEM_ROOT; i++) {
-        int rc = examine(client, chain[i], ret_kind, &chain[i + 1]);
+        Gabion__Attr attr;
+        int rc = examine(client, chain[i], ret_kind, &attr);
 
         if (rc == 0 && *ret_kind != BUCKET_NONE && is_above_root) {
             inode_bucket_expect_above(client->root_inode);
@@ -105,6 +112,8 @@ static int find_bucket(struct client *client,
             *ret_depth = i;
             return rc;
         }
+        note_directory(key, &attr);
+        chain[i + 1] = attr.parent;
         is_above_root |= chain[i] == client->root;
         if (chain[i + 1] == 0 ||
             (is_above_root && ino_realm(chain[i + 1]) != ino_realm(chain[i]))) {
@@ -201,7 +210,7 @@ static int find_key(struct client *client, struct version_key *key)
     uint64_t chain[DEPTH_MAX + 1] = { key->name.parent };
     enum bucket_kind kind = BUCKET_NONE;
     size_t depth = 0;
-    int rc = find_bucket(client, chain, &depth, &kind);
+    int rc = find_bucket(client, key, chain, &depth, &kind);
 
     if (rc != 0 || kind == BUCKET_UNVERSIONED) {
         return rc != 0 ? rc : -ESRCH;
@@ -231,7 +240,7 @@ int version_key_find(struct client *client,
         !may_be_in_bucket(client, ino != 0 ? ino : name.parent)) {
         return -ESRCH;
     }
-    ret_key->name = name;
+    *ret_key = (struct version_key){ .name = name };
     rc = find_key(client, ret_key);
     return rc == -ENOENT || rc == -ESTALE ? -ESRCH : rc;
 }

@@ -7,6 +7,7 @@
 struct version_key {
     uint64_t bucket;
     bool is_suspended;
+    bool has_moved;      /* a directory between the bucket and the key */
     struct fs_name name; /* at the key's path; borrowed */
     char text[HISTORY_KEY_SIZE_MAX + 1];
 };

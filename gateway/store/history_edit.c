@@ -171,27 +171,6 @@ static int copy_file(struct change *change,
     return history_edit_publish(client, &file, name, condition, &properties);
 }
 
-int history_edit_update_copy(struct change *change, uint64_t ino)
-{
-    struct client *client = change->store->client;
-    Gabion__S3__Annotation *annotation;
-    struct fs_info file, copy;
-    int rc;
-
-    rc = renew_annotation(change, change->current, &file, &annotation);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = fs_whole_stat(client, ino, &copy);
-    annotation_adopt(&change->arena, &copy);
-    if (copy.is_retained && !file.is_retained) {
-        return 0; /* a mount may have made the file, with any record */
-    }
-    annotation->object->content_version = copy.content_version;
-    return rc != 0 ? rc
-                   : annotation_replace(client, &copy, annotation, file.mode);
-}
-
 /* Encrypt a version that is older than the encryption of its key's directory.
  * The policy of a locked version cannot change. */
 static int follow_directory(const struct change *change,
@@ -247,10 +226,33 @@ static int record_admission(struct change *change,
     object_admit(&change->arena, change->bucket, annotation->object, old->mode,
                  old->uid);
     if (arrived_ns != 0 || info.arrived_ns != 0) {
-        annotation->object->admission->bucket_created_ns = OBJECT_NO_BUCKET;
+        annotation->object->admission->bucket_created_ns = RECORD_NO_BUCKET;
     }
     return annotation_replace(change->store->client, &info, annotation,
                               info.mode);
+}
+
+int history_edit_update_copy(struct change *change, uint64_t ino)
+{
+    struct client *client = change->store->client;
+    Gabion__S3__Annotation *annotation;
+    struct fs_info file, copy;
+    int rc = record_admission(change, change->current, false);
+
+    if (rc == 0) {
+        rc = renew_annotation(change, change->current, &file, &annotation);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_whole_stat(client, ino, &copy);
+    annotation_adopt(&change->arena, &copy);
+    if (copy.is_retained && !file.is_retained) {
+        return 0; /* a mount may have made the file, with any record */
+    }
+    annotation->object->content_version = copy.content_version;
+    return rc != 0 ? rc
+                   : annotation_replace(client, &copy, annotation, file.mode);
 }
 
 int history_edit_link(struct change *change,

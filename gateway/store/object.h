@@ -13,9 +13,6 @@
 /* The id of the version that is written while versioning is not enabled. */
 #define OBJECT_NULL_VERSION "null"
 
-/* A value of Admission.bucket_created_ns that no bucket has. */
-#define OBJECT_NO_BUCKET INT64_C(-1)
-
 /* What a record says about access: see gateway/access/admission.h. */
 struct object_admission {
     bool is_of_s3;    /* S3 has written the file, or has shared it */

@@ -506,8 +506,7 @@ class Mounts(AccessTestCase):
 
     def test_no_request_reveals_a_private_file_that_was_moved_in(self):
         secret, md5 = b"secret", hashlib.md5(b"secret").hexdigest().encode()
-        self.other.put_bucket_versioning(Bucket=self.bucket,
-                                         VersioningConfiguration={"Status": "Enabled"})
+        self.enable_versioning()
         self.s3.put_object(Bucket=self.source[0], Key="upload", Body=secret, Tagging="a=b")
         (self.source[1] / "file").write_bytes(secret)
         (self.source[1] / "file").chmod(0o600)
@@ -566,6 +565,37 @@ class Mounts(AccessTestCase):
         result = self.other.delete_objects(Bucket=self.bucket,
                                            Delete={"Objects": [{"Key": keys[0]}]})
         self.assertEqual(result["Errors"][0]["Code"], "AccessDenied")
+
+    def kept(self, key):
+        """The targets of a key's noncurrent versions."""
+        versions = self.other.list_object_versions(Bucket=self.bucket, Prefix=key)["Versions"]
+        return [f"{key}?versionId={entry['VersionId']}" for entry in versions
+                if entry["Key"] == key and not entry["IsLatest"]]
+
+    def enable_versioning(self):
+        self.other.put_bucket_versioning(Bucket=self.bucket,
+                                         VersioningConfiguration={"Status": "Enabled"})
+
+    def test_a_kept_version_of_a_foreign_upload_stays_foreign(self):
+        def leave_and_return(path):
+            path.rename(f"{path}.2").rename(path)
+            self.write(self.other, str(path.relative_to(self.directory)))
+
+        self.enable_versioning()
+        source = s3test.MOUNTED_BUCKETS / s3test.unique("test")
+        source.mkdir()  # such a bucket has no time of creation
+        for way in os.unlink, leave_and_return:
+            for moved, key in ("k", "k"), ("d", "d/k"):
+                moved, key = f"{way.__name__}-{moved}", f"{way.__name__}-{key}"
+                with self.subTest(key):
+                    self.s3.put_object(Bucket=source.name, Key=key, Body=b"secret")
+                    (source / moved).rename(self.directory / moved)
+                    (self.directory / key).parent.chmod(0o755)
+                    self.assertEqual(self.statuses(key, user=self.other_user), [403])
+                    way(self.directory / key)
+                    if moved != key:
+                        s3test.run("rm", "-r", self.directory / moved)
+                    self.assertEqual(self.statuses(self.kept(key)[-1], user=self.other_user), [403])
 
     def test_a_grant_stays_within_its_bucket(self):
         stranger = s3test.new_user()
