@@ -147,14 +147,20 @@ static int remove_former_entry(struct change *change)
 
 /* Whether the current version's copy in the history cannot be replaced, or must
  * not be: a mount that has made it may have the file open for writing. A locked
- * file cannot change, and needs an entry that is locked too. */
+ * file cannot change, and needs an entry that is locked too. A copy is outdated
+ * once the file has another owner, or has gained a POSIX ACL. */
 static bool stays_a_copy(const struct object *current,
                          const struct fs_info *copy)
 {
+    const struct fs_info *file = &current->info;
+    bool is_outdated = copy->uid != file->uid || copy->gid != file->gid ||
+                       (file->has_xattrs && !copy->has_xattrs &&
+                        ((copy->mode ^ file->mode) & ACCESSPERMS) != 0);
+
     return copy->is_retained ||
-           (!fs_retention_is_set(&current->info.retention) &&
-            ino_realm(copy->ino) == ino_realm(current->info.ino) &&
-            copy->policy == current->info.policy);
+           (!is_outdated && !fs_retention_is_set(&file->retention) &&
+            ino_realm(copy->ino) == ino_realm(file->ino) &&
+            copy->policy == file->policy);
 }
 
 /* Link the current file, if any, into the history as its newest entry.

@@ -597,6 +597,15 @@ class Mounts(AccessTestCase):
                         s3test.run("rm", "-r", self.directory / moved)
                     self.assertEqual(self.statuses(self.kept(key)[-1], user=self.other_user), [403])
 
+    def test_a_grant_that_chown_has_ended_stays_so_in_the_history(self):
+        self.enable_versioning()
+        self.write(self.other, "k", ACL="public-read")
+        (self.directory / "k").open("r+b").close()
+        os.chown(self.directory / "k", 7, 7)
+        self.assertEqual(self.statuses("k"), [403])
+        self.write(self.other, "k")
+        self.assertEqual(self.statuses(*self.kept("k")), [403])
+
     def test_a_grant_stays_within_its_bucket(self):
         stranger = s3test.new_user()
         self.write(self.other, "a/public", ACL="public-read")
