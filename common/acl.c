@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #define ACL_VERSION     2u
@@ -59,6 +60,43 @@ static bool has_known_header(const uint8_t *value, size_t size)
     return size >= ACL_HEADER_SIZE && get_u16(value) == ACL_VERSION &&
            get_u16(value + 2) == 0 &&
            (size - ACL_HEADER_SIZE) % ACL_ENTRY_SIZE == 0;
+}
+
+static size_t append_entry(uint8_t *value,
+                           size_t size,
+                           enum acl_tag tag,
+                           uint32_t permissions,
+                           uint32_t id)
+{
+    const uint64_t entry = tag | permissions << 16 | (uint64_t)id << 32;
+
+    for (unsigned i = 0; i < ACL_ENTRY_SIZE; i++) {
+        value[size + i] = (uint8_t)(entry >> 8 * i);
+    }
+    return size + ACL_ENTRY_SIZE;
+}
+
+size_t acl_for_readers(uint32_t mode,
+                       uint32_t uid,
+                       uint32_t gid,
+                       uint8_t ret_value[static ACL_READERS_SIZE])
+{
+    size_t size = ACL_HEADER_SIZE;
+
+    assert(uid != ACL_NO_ID || gid != ACL_NO_ID);
+    memcpy(ret_value, (uint8_t[ACL_HEADER_SIZE]){ ACL_VERSION }, size);
+    size = append_entry(ret_value, size, ACL_OWNER, mode >> 6 & 7, ACL_NO_ID);
+    if (uid != ACL_NO_ID) {
+        size = append_entry(ret_value, size, ACL_USER, S_IROTH, uid);
+    }
+    size = append_entry(ret_value, size, ACL_GROUP, 0, ACL_NO_ID);
+    if (gid != ACL_NO_ID) {
+        size = append_entry(ret_value, size, ACL_NAMED_GROUP, S_IROTH, gid);
+    }
+    size = append_entry(ret_value, size, ACL_MASK, S_IROTH, ACL_NO_ID);
+    size = append_entry(ret_value, size, ACL_OTHER, 0, ACL_NO_ID);
+    assert(acl_check(ret_value, size) == 0);
+    return size;
 }
 
 bool acl_is_empty(const uint8_t *value, size_t size)

@@ -37,6 +37,16 @@ void acl_chmod(uint8_t *value, size_t size, uint32_t mode);
  * the remaining permissions. The umask is not applied. */
 uint32_t acl_inherit(uint8_t *value, size_t size, uint32_t mode);
 
+#define ACL_NO_ID        UINT32_MAX
+#define ACL_READERS_SIZE 52u
+
+/* Make an access ACL in which the owner has its permissions of `mode`, and one
+ * user and one group may read. One id may be ACL_NO_ID. Returns the size. */
+size_t acl_for_readers(uint32_t mode,
+                       uint32_t uid,
+                       uint32_t gid,
+                       uint8_t ret_value[static ACL_READERS_SIZE]);
+
 /* The user and the file of an access check. */
 struct acl_request {
     uint32_t uid;

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
+#include "common/acl.h"
 #include "common/memory/arena.h"
 #include "common/object/policy.h"
 
@@ -300,6 +301,34 @@ static int set_mtime(const struct copy *copy, uint64_t ino)
     return whole_submit(copy->client, on_inode(ino), &op, NULL);
 }
 
+/* The history has none of the key's directories, and outlives them. So only the
+ * owner, and those who are known to pass them and to read the file, may read
+ * the copy. That is no chmod, which would end the file's grants. */
+static void pass_gate(struct copy *copy, struct fs_properties *properties)
+{
+    const struct version_gate *gate = &copy->key->gate;
+    const struct fs_info *file = &copy->file;
+    Gabion__S3__Admission *admission =
+        copy->version.annotation->object->admission;
+    bool for_group = properties->acl.size == 0 && (file->mode & S_IRGRP) != 0;
+    bool for_all = for_group && (file->mode & S_IROTH) != 0;
+    uint32_t uid = for_all && gate->uid != file->uid ? gate->uid : ACL_NO_ID;
+    uint32_t gid = for_all || (for_group && gate->gid == file->gid) ? gate->gid
+                                                                    : ACL_NO_ID;
+
+    properties->mode &= S_IRWXU;
+    properties->acl = (struct fs_acl){ 0 };
+    if (uid != ACL_NO_ID || gid != ACL_NO_ID) {
+        properties->mode |= S_IRGRP;
+        properties->acl.data = arena_alloc(&copy->arena, ACL_READERS_SIZE);
+        properties->acl.size =
+            acl_for_readers(file->mode, uid, gid, properties->acl.data);
+    }
+    if (admission != NULL) {
+        admission->mode &= ~file->mode | properties->mode;
+    }
+}
+
 static int publish(struct copy *copy, uint64_t position)
 {
     const struct fs_info *file = &copy->file;
@@ -307,13 +336,17 @@ static int publish(struct copy *copy, uint64_t position)
                                   file->size };
     struct fs_properties properties = { .mode = file->mode & ACCESSPERMS,
                                         .uid = file->uid,
-                                        .gid = file->gid,
-                                        .annotation = encode_record(copy) };
+                                        .gid = file->gid };
     struct fs_draft *draft = NULL;
     struct fs_info entry;
     int rc =
         fs_whole_get_acl(copy->client, file, FS_ACL_ACCESS, &properties.acl);
 
+    arena_defer(&copy->arena, free, properties.acl.data);
+    if (copy->key->gate.is_closed) {
+        pass_gate(copy, &properties);
+    }
+    properties.annotation = encode_record(copy);
     if (properties.annotation.size == 0) {
         properties.mode |= VERSION_ID_UNRECORDED;
     }
@@ -329,7 +362,6 @@ static int publish(struct copy *copy, uint64_t position)
                               &properties, &entry);
     }
     fs_draft_free(draft);
-    free(properties.acl.data);
     return rc != 0 ? rc : set_mtime(copy, entry.ino);
 }
 

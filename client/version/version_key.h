@@ -4,10 +4,18 @@
 #include "client/annotation/history_name.h"
 #include "client/api/fs_whole.h"
 
+/* Who is known to pass the directories between a bucket and a key. */
+struct version_gate {
+    bool is_closed; /* otherwise everyone passes */
+    uint32_t uid;   /* may be ACL_NO_ID */
+    uint32_t gid;   /* likewise */
+};
+
 struct version_key {
     uint64_t bucket;
     bool is_suspended;
-    bool has_moved;      /* a directory between the bucket and the key */
+    bool has_moved; /* a directory between the bucket and the key */
+    struct version_gate gate;
     struct fs_name name; /* at the key's path; borrowed */
     char text[HISTORY_KEY_SIZE_MAX + 1];
 };

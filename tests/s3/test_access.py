@@ -2,6 +2,7 @@
 import hashlib
 import json
 import os
+import subprocess
 import unittest
 
 import s3test
@@ -502,7 +503,7 @@ class Mounts(AccessTestCase):
 
     def publish_all(self):
         self.other.put_bucket_policy(Bucket=self.bucket, Policy=json.dumps(
-            {"Statement": [self.statement("Allow", "s3:GetObject")]}))
+            {"Statement": [self.statement("Allow", "s3:GetObject*")]}))
 
     def test_no_request_reveals_a_private_file_that_was_moved_in(self):
         secret, md5 = b"secret", hashlib.md5(b"secret").hexdigest().encode()
@@ -605,6 +606,29 @@ class Mounts(AccessTestCase):
         self.assertEqual(self.statuses("k"), [403])
         self.write(self.other, "k")
         self.assertEqual(self.statuses(*self.kept("k")), [403])
+
+    def test_a_kept_version_is_as_private_as_its_directories(self):
+        self.enable_versioning()
+        self.publish_all()
+        for name, uid, gid, mode, statuses in [
+                ("open", 7, 7, 0o755, [200, 200]), ("private", 7, 7, 0o700, [403, 403]),
+                ("team", 7, 4243, 0o750, [200, 403]), ("foreign", 7, 7, 0o750, [403, 403]),
+                ("own", 4242, 7, 0o700, [200, 403])]:
+            with self.subTest(name):
+                top, key = self.directory / name, f"{name}/sub/k"
+                (top / "sub").mkdir(parents=True)
+                os.chown(top, uid, gid)
+                top.chmod(mode)
+                (self.directory / key).write_bytes(name.encode())
+                os.chown(self.directory / key, 7, 4243)
+                s3test.run("rm", "-r", top)
+                old = self.kept(key)
+                self.assertEqual(self.statuses(*old, user=self.other_user) + self.statuses(*old),
+                                 statuses)
+                history = self.directory / ".gabion-s3"
+                found = subprocess.run(["grep", "-rqxs", name, "."], cwd=history, user=4242,
+                                       group=4243, extra_groups=[], timeout=s3test.TIMEOUT)
+                self.assertEqual(found.returncode == 0, statuses[0] == 200)
 
     def test_a_grant_stays_within_its_bucket(self):
         stranger = s3test.new_user()
