@@ -96,6 +96,7 @@ int __wrap_session_submit(struct session *session,
                           Gabion__Op *op,
                           struct session_result *ret_result)
 {
+    static const Gabion__OpResult with_attributes = { .n_attr = 1 };
     const Gabion__LockFile *body = op->lock_file;
     int rc = 0;
 
@@ -122,6 +123,7 @@ int __wrap_session_submit(struct session *session,
         owner = body->owner;
     }
     (void)pthread_mutex_unlock(&lock);
+    ret_result->op = rc == 0 ? &with_attributes : NULL;
     return rc;
 }
 
