@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -328,6 +329,40 @@ static bool has_keys_of(struct key_store *store,
     return true;
 }
 
+static bool has_number(struct key_store *store,
+                       const char *text,
+                       unsigned long number)
+{
+    char *rest = arena_strdup(&store->arena, text);
+    const char *line;
+
+    while ((line = strsep(&rest, "\n")) != NULL) {
+        if (strtoul(line, NULL, 10) == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The key file `text`, after the keys of `other` whose numbers it lacks. */
+static const char *with_keys_of(struct key_store *store,
+                                const char *text,
+                                const char *other)
+{
+    char *rest = arena_strdup(&store->arena, other);
+    const char *added = "";
+    const char *line;
+
+    while ((line = strsep(&rest, "\n")) != NULL) {
+        unsigned long number = strtoul(line, NULL, 10);
+
+        if (number != 0 && !has_number(store, text, number)) {
+            added = arena_printf(&store->arena, "%s%s\n", added, line);
+        }
+    }
+    return arena_printf(&store->arena, "%s%s", added, text);
+}
+
 /* No date may cost a data key. Of versions that contradict each other, all are
  * kept. */
 static int complete_keys(struct key_store *store,
@@ -344,9 +379,10 @@ static int complete_keys(struct key_store *store,
         if (!versions[i].is_intact || has_keys_of(store, *best, text)) {
             continue;
         }
-        if (has_keys_of(store, text, *best)) {
-            *best = text;
-        } else {
+        *best = has_keys_of(store, text, *best)
+                    ? text
+                    : with_keys_of(store, *best, text);
+        if (!has_keys_of(store, *best, text)) {
             rc = put_former(store, NODE_FILES_KEYS, text, strlen(text), msg);
         }
     }

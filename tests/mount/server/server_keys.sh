@@ -72,6 +72,10 @@ has_no_secret a b c && yields a b && yields c a && ! yields b || fail "the serve
 echo "a new data key reaches the vaults, and a replaced disk's share is void"
 echo "2 $(openssl rand -hex 32)" >>b/config/data.key
 wait_until 60 yields a c || fail "the disks lack the new key"
+cp "$state/data.key" "$work/keys"
+echo "3 $(openssl rand -hex 32)" | tee -a "$work/keys" >b/config/data.key
+wait_until 60 cmp -s "$work/keys" "$state/data.key" || fail "a file without the earlier keys has displaced them"
+wait_until 60 yields a c || fail "the disks lack the third key"
 stop
 mv c old
 serve a b c --replace c
