@@ -394,8 +394,9 @@ static int gather(struct key_store *store,
                   struct errmsg *msg)
 {
     /* A disk that has missed the conversion has outdated files. */
-    bool is_first = server_files_is_missing(
-        key_store_path(store, store->dir, NODE_FILES_KEYS));
+    bool is_first = store->is_export ||
+                    server_files_is_missing(
+                        key_store_path(store, store->dir, NODE_FILES_KEYS));
     const char *name = key_store_names[item];
     struct version *versions =
         ARENA_NEW(&store->arena, struct version, 1 + 2 * store->n);
@@ -403,7 +404,9 @@ static int gather(struct key_store *store,
     size_t n = 0;
     int rc = 0;
 
-    versions[n++] = read_version(store, store->dir, name, true);
+    versions[n++] = store->is_export
+                        ? (struct version){ 0 }
+                        : read_version(store, store->dir, name, true);
     for (size_t i = 0; i < store->n; i++) {
         versions[n++] =
             read_version(store, store->configs[i], name,

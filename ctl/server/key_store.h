@@ -28,6 +28,7 @@ struct key_store {
     /* Neither a server nor its owner uses the files now, so that one which is
      * not intact is damaged, and not half written. */
     bool is_idle;
+    bool is_export; /* `dir` may have the files of another cluster */
 
     /* Set by key_store_unlock(). */
     struct vault *vaults; /* of each of `configs` */

@@ -128,7 +128,8 @@ static int run_export(const struct tree_call *call, struct errmsg *msg)
                                .n = call->n_operands - 1,
                                .offered =
                                    tree_call_option(call, "recovery-key"),
-                               .is_idle = true };
+                               .is_idle = true,
+                               .is_export = true };
     const char **configs = ARENA_NEW(&store.arena, const char *, store.n);
     int rc;
 

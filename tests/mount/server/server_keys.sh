@@ -68,6 +68,9 @@ stop
 serve a b c
 store_encrypted
 has_no_secret a b c && yields a b && yields c a && ! yields b || fail "the server has not converted"
+gabion keys export exported one --recovery-key "$work/recovery"
+gabion keys export exported a b
+cmp "$state/data.key" exported/data.key || fail "an export keeps the keys of another cluster"
 
 echo "a new data key reaches the vaults, and a replaced disk's share is void"
 echo "2 $(openssl rand -hex 32)" >>b/config/data.key
