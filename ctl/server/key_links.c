@@ -13,6 +13,7 @@
 
 #include "cli/node_files.h"
 #include "common/fd_io.h"
+#include "ctl/host/host_mounts.h"
 #include "ctl/server/server_files.h"
 
 #define N_NAMES (VAULT_CONFIRMED + 2u)
@@ -279,6 +280,25 @@ int key_links_move_in(struct key_store *store,
                               ? key_store_path(store, store->dir, name)
                               : NULL,
                           msg);
+    }
+    return rc;
+}
+
+int key_links_resolve(struct key_store *store,
+                      const struct server_disk *disk,
+                      struct errmsg *msg)
+{
+    const char *dir = host_mounts_canonical(store->dir, &store->arena);
+    int rc = 0;
+
+    for (size_t i = 0; i < N_NAMES && rc == 0; i++) {
+        const char *name = name_at(store, disk, i);
+        const char *path = key_store_path(store, disk->config, name);
+        const char *source = key_store_path(store, dir, name);
+
+        if (strcmp(host_mounts_canonical(path, &store->arena), source) == 0) {
+            rc = replace_link(path, i != VAULT_CONFIRMED ? source : NULL, msg);
+        }
     }
     return rc;
 }

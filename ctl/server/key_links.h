@@ -26,6 +26,11 @@ MUST_CHECK int key_links_move_in(struct key_store *store,
                                  const struct server_disk *disk,
                                  struct errmsg *msg);
 
+/* With --dir: replace each link to the store by its file. */
+MUST_CHECK int key_links_resolve(struct key_store *store,
+                                 const struct server_disk *disk,
+                                 struct errmsg *msg);
+
 /* Replace the disk's vault. */
 MUST_CHECK int key_links_put_vault(struct key_store *store,
                                    const char *config,

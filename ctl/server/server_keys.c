@@ -384,6 +384,25 @@ static int update(struct survey *survey, bool confirms, struct errmsg *msg)
     return rc == 0 ? seal(survey, msg) : rc;
 }
 
+/* The owner may have filled --dir with all that a `config` had. */
+static int update_dir(struct survey *survey, struct errmsg *msg)
+{
+    struct key_store *store = &survey->store;
+    struct key_store former = { .dir = survey->disks->record->dir };
+    int rc = 0;
+
+    for (size_t i = 0; i < store->n && rc == 0; i++) {
+        if (former.dir != NULL) {
+            rc = key_links_resolve(&former, survey->list[i], msg);
+        }
+        if (rc == 0) {
+            rc = key_links_move_renewed(store, survey->list[i], msg);
+        }
+    }
+    arena_close(&former.arena);
+    return rc;
+}
+
 /* `text` may be NULL. */
 static void remind(struct key_store *store, const char *text)
 {
@@ -407,9 +426,7 @@ static int update_active(struct server_disks *disks,
     if (store->n == 0) {
         rc = confirms ? -ENODEV : 0;
     } else if (disks->config != NULL) {
-        for (size_t i = 0; i < store->n && rc == 0; i++) {
-            rc = key_links_move_renewed(store, survey.list[i], &why);
-        }
+        rc = update_dir(&survey, &why);
     } else {
         rc = has_store(disks) ? update(&survey, confirms, &why)
                               : expose(&survey, &why);

@@ -194,8 +194,8 @@ static int copy_files(struct server_disks *disks,
 
         if (disks->config == NULL) {
             rc = node_files_copy(from, to, msg);
-        } else if (strcmp(config, host_mounts_canonical(disks->record->dir,
-                                                        &disks->arena)) != 0) {
+        } else if (strcmp(host_mounts_canonical(from, &disks->arena),
+                          host_mounts_canonical(to, &disks->arena)) != 0) {
             rc = server_files_put_link(from, to, msg);
         }
     }

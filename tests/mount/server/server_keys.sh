@@ -92,6 +92,12 @@ serve b c
 has_object && has_no_secret b c && yields a b || fail "two disks do not restore the server"
 stop
 
+echo "--dir gets the files for which the owner has copied links"
+cp -a a/config linked
+serve a b c --dir linked
+[ ! -L linked/authority.pem ] && [ ! -L linked/data.key ] && has_object || fail "--dir lacks the keys"
+stop
+
 echo "the keys return if a policy can leave one disk"
 serve a b c
 gabion config set policy copies:3 >/dev/null
