@@ -389,7 +389,8 @@ static int update_dir(struct survey *survey, struct errmsg *msg)
 {
     struct key_store *store = &survey->store;
     struct key_store former = { .dir = survey->disks->record->dir };
-    int rc = 0;
+    int rc =
+        server_files_remove(key_store_path(store, store->dir, MARKER), msg);
 
     for (size_t i = 0; i < store->n && rc == 0; i++) {
         if (former.dir != NULL) {
@@ -480,8 +481,14 @@ void server_keys_follow_map(struct server_disks *disks,
 
 int server_keys_confirm(struct server_disks *disks, struct errmsg *msg)
 {
-    int rc = update_active(disks, true, msg);
+    int rc;
 
+    if (disks->config != NULL) {
+        errmsg_set(msg, "a server with --dir has no recovery key: back up %s",
+                   disks->config);
+        return -EINVAL;
+    }
+    rc = update_active(disks, true, msg);
     if (rc == 0) {
         errmsg_set(
             msg,

@@ -104,4 +104,11 @@ gabion config set policy copies:3 >/dev/null
 wait_until 60 status_has "$reminder" || fail "no reminder: $(gabion status)"
 has_keys a && has_keys c && has_object || fail "one disk is not enough"
 stop
+
+echo "--dir needs no recovery key"
+cp -a a/config copied
+serve a b c --dir copied
+gabion policy / default,encrypted
+expect_error 'has no recovery key' gabion keys confirm < <(gabion keys show)
+stop
 loads=()
