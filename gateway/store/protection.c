@@ -24,6 +24,11 @@ enum s3_error protection_admit_encryption(struct s3_request *request)
     struct errmsg msg = { "" };
     int rc = fs_whole_admit_encryption(request->store->client, &msg);
 
+    if (rc == -EKEYREJECTED) {
+        return s3_fail(request, S3_INVALID_REQUEST,
+                       "An administrator must enable encryption (%s).",
+                       msg.text);
+    }
     if (rc == -ENOKEY) {
         return s3_fail(request, S3_INVALID_REQUEST,
                        "The cluster has no encryption key. An administrator "

@@ -290,7 +290,7 @@ int data_keys_activate(struct data_keys *keys,
         errmsg_set(msg, "the server's disks have its keys, so encryption would "
                         "protect nothing: save what 'gabion keys show' prints, "
                         "and run 'gabion keys confirm'");
-        rc = -ENOKEY;
+        rc = -EKEYREJECTED;
     } else if (file.newest == 0) {
         errmsg_set(msg, "node %" PRIu32 ": there is no key in %s", keys->node,
                    keys->path);

@@ -67,9 +67,9 @@ void data_keys_list(const struct data_keys *keys,
 /* Add the file's last key to `map`, so that new data is encrypted with it, and
  * return its number in `*ret_number`. The map's version is not changed. `keys`
  * may be NULL.
- * Errors: -EALREADY the key is already in use; -ENOKEY there is no key, it is
- *         exposed (KEY_FILE_EXPOSED), or the cluster uses a newer one; -ENOMEM
- */
+ * Errors: -EALREADY the key is already in use; -ENOKEY there is no key, or the
+ *         cluster uses a newer one; -EKEYREJECTED it is exposed
+ *         (KEY_FILE_EXPOSED); -ENOMEM */
 MUST_CHECK int data_keys_activate(struct data_keys *keys,
                                   Gabion__ClusterMap *map,
                                   uint32_t *ret_number,

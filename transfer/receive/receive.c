@@ -142,7 +142,8 @@ static int check_unchanged(struct receiver *receiver, uint64_t base_origin)
     return -ENOTEMPTY;
 }
 
-/* The sender of a stream that is not encrypted has consented to plaintext. */
+/* The sender of a stream that is not encrypted has consented to plaintext in a
+ * cluster without a key, but not in one whose key only awaits confirmation. */
 static int check_encryption(struct receiver *receiver)
 {
     const struct stream_plan *plan = receiver->feed.plan;
@@ -158,10 +159,11 @@ static int check_encryption(struct receiver *receiver)
     }
     rc = fs_whole_admit_encryption(receiver->config->client, &why);
     receiver->can_encrypt = rc == 0;
-    if (rc != -ENOKEY) {
+    if (rc != -ENOKEY && rc != -EKEYREJECTED) {
         return rc;
     }
-    if (plan->has_encrypted_files && receiver->feed.is_encrypted &&
+    if (plan->has_encrypted_files &&
+        (receiver->feed.is_encrypted || rc == -EKEYREJECTED) &&
         !receiver->config->allows_plaintext) {
         errmsg_set(receiver->msg,
                    "the stream has encrypted files, which this cluster can "

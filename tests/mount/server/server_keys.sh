@@ -110,5 +110,15 @@ cp -a a/config copied
 serve a b c --dir copied
 gabion policy / default,encrypted
 expect_error 'has no recovery key' gabion keys confirm < <(gabion keys show)
+
+echo "a restore on a new server decrypts nothing"
+cp "$build/transfer/gabion-transfer" "$work/bin/"
+gabion send /buckets --to "$work/disks/backup" --plaintext
+stop
+serve new
+expect_error "$reminder" gabion receive /copy --from "$work/disks/backup"
+s3 photos -X PUT
+[ "$(s3 photos/cat -T "$work/cat" -H 'x-amz-server-side-encryption: AES256' -w '%{http_code}' 2>/dev/null)" = 400 ] ||
+    fail "S3 does not refuse to encrypt"
 stop
 loads=()
