@@ -490,11 +490,11 @@ int server_keys_confirm(struct server_disks *disks, struct errmsg *msg)
     }
     rc = update_active(disks, true, msg);
     if (rc == 0) {
-        errmsg_set(
-            msg,
-            "One disk alone now yields no key. Without %s, a start needs "
-            "two disks or --recovery-key.",
-            disks->record->dir);
+        errmsg_set(msg,
+                   "One of these disks alone now yields no key. Erase any disk "
+                   "that has left earlier. Without %s, a start needs "
+                   "two disks or --recovery-key.",
+                   disks->record->dir);
     }
     return rc;
 }
