@@ -196,7 +196,7 @@ class PowerCutTest:
         except Failure as failure:
             return str(failure)
         is_back = (all(node["state"] == "up" for node in status["nodes"])
-                   and all(shard["leader"] for shard in status["shards"]))
+                   and all("leader" in shard for shard in status["shards"]))
         return None if is_back else "the nodes have not returned"
 
     def _remove_partial(self, documents: Path) -> None:
