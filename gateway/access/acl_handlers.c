@@ -1,5 +1,6 @@
 /* The subresources ?acl and ?ownershipControls. */
 #include "gateway/access/access.h"
+#include "gateway/access/admission.h"
 #include "gateway/access/handlers.h"
 #include "gateway/access/owner.h"
 #include "gateway/access/s3_acl.h"
@@ -192,15 +193,32 @@ static enum s3_error set_object_acl(struct s3_request *request,
 {
     Gabion__S3__Acl *acl = object->record->acl;
     mode_t old_mode = s3_acl_file_mode(acl);
+    struct admission_view view = admission_view_of(request, request->bucket);
+    enum admission_power power;
     enum s3_error error;
+    int rc;
 
     if (!has_acls(request->bucket)) {
         return S3_ACCESS_CONTROL_LIST_NOT_SUPPORTED;
     }
+    rc = admission_get_power(&view, request->key, object, &power);
+    if (rc != 0) {
+        return rc == -ESTALE ? S3_SLOW_DOWN : s3_fail_errno(request, rc);
+    }
     acl->owner = owner_of_object(request, request->bucket, acl->owner);
     error = s3_acl_set(request, request->bucket, grants, acl);
+    if (error == S3_OK && power == ADMISSION_REVOKES) {
+        /* Explicit grants would also make it look like a file of S3. */
+        error = s3_acl_shares_with_others(acl)
+                    ? s3_refuse(request, "file-mode", S3_ACCESS_DENIED)
+                    : S3_OK;
+        acl->explicit_grants = false;
+        acl->n_grant = 0;
+        return error;
+    }
     /* The mode of a folder governs the keys below it, but its ACL does not. */
-    if (error == S3_OK && !key_is_folder(request->key)) {
+    if (error == S3_OK && power == ADMISSION_CHANGES_MODE &&
+        !key_is_folder(request->key)) {
         error = change_file_mode(request, object, old_mode);
     }
     object_admit(request->arena, request->bucket, object->record,

@@ -302,6 +302,34 @@ int admission_apply(struct admission_view *view,
                : check_readable(view, key, object);
 }
 
+int admission_get_power(struct admission_view *view,
+                        const char *key,
+                        const struct object *object,
+                        enum admission_power *ret_power)
+{
+    const struct fs_info *info = &object->info;
+    struct admission_view anyone = { .client = view->client,
+                                     .bucket = view->bucket,
+                                     .uid = NO_ID,
+                                     .gid = NO_ID };
+    /* Every upload has a Content-Type. */
+    bool is_upload = object->record->n_headers > 0 || S_ISDIR(info->mode);
+    bool is_home;
+    int rc;
+
+    *ret_power = ADMISSION_CHANGES_MODE;
+    if (has_uid(view, 0) || has_uid(view, info->uid)) {
+        return 0;
+    }
+    rc = check_home(view, key, object, &is_home);
+    if (rc != 0 || (is_upload && is_home && !is_closed(view, object))) {
+        return rc;
+    }
+    rc = check_readable(&anyone, key, object);
+    *ret_power = rc == 0 ? ADMISSION_ADMITS : ADMISSION_REVOKES;
+    return rc == ADMISSION_REFUSED ? 0 : rc;
+}
+
 int admission_screen(struct admission_view *view,
                      const char *key,
                      struct object *object)

@@ -13,6 +13,9 @@
  *     and that the user cannot read and search, is *barred*. The user cannot
  *     change the keys below it, or list those that A2 covers.
  *
+ * Only those who could chmod a file, or whom S3 allows it for an upload under
+ * A1, admit it by setting its ACL, unless everyone can read it already.
+ *
  * A record of release 0.6.0 or older has no admission, and a copy of a bucket
  * that a mount has created cannot be recognized. Such a file counts as being in
  * its bucket if neither it nor a directory above it has ever been moved.
@@ -62,6 +65,20 @@ struct admission_view admission_view_of_owner(struct client *client,
 MUST_CHECK int admission_apply(struct admission_view *view,
                                const char *key,
                                struct object *object);
+
+/* What setting the ACL of a file may do. */
+enum admission_power {
+    ADMISSION_REVOKES, /* it may only remove grants */
+    ADMISSION_ADMITS,  /* the mode stays */
+    ADMISSION_CHANGES_MODE,
+};
+
+/* Get the user's power over an object that has passed admission_apply().
+ * Errors: -ESTALE as there */
+MUST_CHECK int admission_get_power(struct admission_view *view,
+                                   const char *key,
+                                   const struct object *object,
+                                   enum admission_power *ret_power);
 
 /* Find the first barred directory above the last name in `key`. Returns the
  * size of that directory's key, 0 if there is none, or a negative errno. */

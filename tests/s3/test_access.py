@@ -644,6 +644,27 @@ class Mounts(AccessTestCase):
         self.s3.put_object_acl(Bucket=self.bucket, Key="b/public", ACL="public-read")
         self.assertEqual(self.statuses("b/public"), [200])
 
+    def test_an_acl_widens_no_file_of_another_uid(self):
+        self.publish_all()
+        for key, uid, mode, replies, anonymous, new_mode in [
+                ("group", 0, 0o640, [200, 403, 403], 403, 0o640),
+                ("given", 0, 0o640, [200, 403, 403], 403, 0o640),
+                ("public", 0, 0o644, [200, 200, 200], 200, 0o644),
+                ("own", 4242, 0o640, [200, 200, 200], 200, 0o644)]:
+            with self.subTest(key):
+                path = self.directory / key
+                if key == "given":
+                    self.write(self.other, key)
+                path.write_bytes(b"1")
+                os.chown(path, uid, 4243)
+                path.chmod(mode)
+                self.assertEqual([
+                    s3test.request("PUT", f"/{self.bucket}/{key}?acl", {"x-amz-acl": acl},
+                                   user=self.other_user).status
+                    for acl in ("private", "authenticated-read", "public-read")], replies)
+                self.assertEqual([*self.statuses(key), path.stat().st_mode & 0o777],
+                                 [anonymous, new_mode])
+
     def test_chmod_and_chown_end_grants(self):
         self.write(self.other, "a", ACL="public-read")
         (self.directory / "a").chmod(0o600)
