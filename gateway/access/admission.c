@@ -6,13 +6,16 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/acl.h"
 
 #include "gateway/access/owner.h"
 #include "gateway/auth/users.h"
+#include "gateway/store/protection.h"
 
-#define NO_ID    UINT32_MAX /* which no file or ACL has */
-#define READ_ALL (S_IRUSR | S_IRGRP | S_IROTH)
+#define NO_ID      UINT32_MAX /* which no file or ACL has */
+#define READ_ALL   (S_IRUSR | S_IRGRP | S_IROTH)
+#define SEARCH_ALL (S_IXUSR | S_IXGRP | S_IXOTH)
 
 struct admission_view admission_view_of(const struct s3_request *request,
                                         const struct bucket *bucket)
@@ -100,23 +103,95 @@ static bool can_be_barred(const struct admission_view *view,
            kind != OBJECT_IMPLICIT_DIRECTORY;
 }
 
+/* Whether the directory was created for the path of a client. */
+static bool is_root_of_client(const struct admission_view *view, uint64_t ino)
+{
+    struct cluster_map *map = fs_whole_map(view->client);
+    bool is_root = false;
+
+    for (size_t i = 0; !is_root && i < map->n_clients; i++) {
+        is_root = map->clients[i].confines.root == ino;
+    }
+    cluster_map_unref(map);
+    return is_root;
+}
+
+/* Whether an implicit directory has passed from its creator to another uid
+ * than the bucket's. */
+static bool is_given_away(const struct admission_view *view,
+                          const struct fs_info *directory)
+{
+    Gabion__S3__Annotation *annotation;
+    struct arena arena = { 0 };
+    bool is_given =
+        directory->uid != view->bucket->info.uid &&
+        annotation_decode(&arena, directory->annotation, &annotation) == 0 &&
+        annotation->creator != NULL &&
+        annotation->creator->uid != directory->uid;
+
+    arena_close(&arena);
+    return is_given;
+}
+
+/* Find out whether a directory admits fewer users than the gateway's would. */
+static int check_narrowed(const struct admission_view *view,
+                          uint64_t parent,
+                          const struct fs_info *directory,
+                          bool *ret_is_narrowed)
+{
+    struct fs_properties usual = { .mode = S_IRWXU };
+    struct fs_info above = { 0 };
+    int rc = 0;
+
+    *ret_is_narrowed = false;
+    if ((directory->mode & SEARCH_ALL) == SEARCH_ALL) {
+        return 0;
+    }
+    if (!is_root_of_client(view, directory->ino)) {
+        rc = fs_whole_stat(view->client, parent, &above);
+        rc = rc != 0 ? rc
+                     : protection_of_directory(view->client, &above, &usual);
+    }
+    *ret_is_narrowed = (usual.mode & ~directory->mode & SEARCH_ALL) != 0 ||
+                       is_given_away(view, directory);
+    fs_info_clear(&above);
+    return rc;
+}
+
+/* What a survey must find out. An ACL costs an RPC, so it reads only those that
+ * matter to that. */
+enum aim {
+    FIND_BAR,     /* `bar_size` */
+    FIND_PRIVATE, /* `has_moved`, `is_private` and `is_shut` */
+    FIND_ALL,
+};
+
 /* Add `path->directory`, whose key has `size` bytes, to what `path` says. */
 static int add_directory(const struct admission_view *view,
+                         uint64_t parent,
                          size_t size,
-                         bool finds_bar_only,
+                         enum aim aim,
                          struct admission_path *path)
 {
     mode_t rights = S_IROTH | S_IXOTH;
     struct fs_info info;
     int rc = fs_whole_stat(view->client, path->directory, &info);
-    bool is_candidate =
-        rc == 0 && path->bar_size == 0 && can_be_barred(view, &info);
+    bool is_candidate = rc == 0 && aim != FIND_PRIVATE && path->bar_size == 0 &&
+                        can_be_barred(view, &info);
+    bool is_narrowed = false;
 
-    if (rc == 0 && (is_candidate || !finds_bar_only)) {
+    if (rc == 0 && aim != FIND_BAR) {
+        rc = check_narrowed(view, parent, &info, &is_narrowed);
+    }
+    if (rc == 0 && (is_candidate || is_narrowed || aim == FIND_ALL)) {
         rc = get_rights(view, &info, &rights);
     }
     path->has_moved |= info.arrived_ns != 0;
     path->is_closed |= (rights & S_IXOTH) == 0;
+    if (is_narrowed && (rights & S_IXOTH) == 0) {
+        path->is_private = true;
+        path->is_shut |= info.attr_version != 0;
+    }
     if (rc == 0 && is_candidate && rights != (S_IROTH | S_IXOTH)) {
         path->bar_size = size;
     }
@@ -125,12 +200,11 @@ static int add_directory(const struct admission_view *view,
 }
 
 /* Examine the directories in the first `size` bytes of a key, which may be
- * invalid. An ACL costs an RPC, so a change reads only those that can bar it.
- */
+ * invalid. */
 static int survey(const struct admission_view *view,
                   const char *key,
                   size_t size,
-                  bool finds_bar_only,
+                  enum aim aim,
                   struct admission_path *ret_path)
 {
     int rc = 0;
@@ -138,12 +212,13 @@ static int survey(const struct admission_view *view,
     *ret_path = (struct admission_path){ .directory = view->bucket->info.ino };
     for (size_t done = 0; rc == 0 && done < size;) {
         size_t length = strcspn(key + done, "/");
+        uint64_t parent = ret_path->directory;
 
-        rc = fs_whole_walk(view->client, ret_path->directory, key + done,
-                           length, &ret_path->directory);
+        rc = fs_whole_walk(view->client, parent, key + done, length,
+                           &ret_path->directory);
         done += length + 1;
         if (rc == 0) {
-            rc = add_directory(view, done, finds_bar_only, ret_path);
+            rc = add_directory(view, parent, done, aim, ret_path);
         }
     }
     if (rc == -ENOENT || rc == -ENOTDIR || rc == -EINVAL ||
@@ -175,7 +250,7 @@ static int visit(struct admission_view *view, const char *key)
         return 0;
     }
     (void)snprintf(view->prefix, sizeof view->prefix, "%.*s", (int)size, key);
-    rc = survey(view, key, size, false, &view->path);
+    rc = survey(view, key, size, FIND_ALL, &view->path);
     if (rc != 0) {
         view->path.directory = 0;
     }
@@ -186,7 +261,7 @@ int admission_find_bar(struct admission_view *view, const char *key)
 {
     size_t size = *key != '\0' ? prefix_size(key, strlen(key) - 1) : 0;
     struct admission_path path = { 0 };
-    int rc = has_uid(view, 0) ? 0 : survey(view, key, size, true, &path);
+    int rc = has_uid(view, 0) ? 0 : survey(view, key, size, FIND_BAR, &path);
 
     return rc != 0 ? rc : (int)path.bar_size;
 }
@@ -276,14 +351,28 @@ static int check_readable(struct admission_view *view,
                                                            : 0;
 }
 
+/* A4 */
+static bool is_shut_in(const struct admission_path *path,
+                       const struct object *object)
+{
+    return path->is_shut || (path->is_private &&
+                             (path->has_moved || object->info.arrived_ns != 0));
+}
+
 int admission_apply(struct admission_view *view,
                     const char *key,
                     struct object *object)
 {
     Gabion__S3__Acl *acl = object->record->acl;
+    size_t size = prefix_size(key, strlen(key));
+    struct admission_path path = { 0 };
     bool is_home;
-    int rc;
+    int rc =
+        has_uid(view, 0) ? 0 : survey(view, key, size, FIND_PRIVATE, &path);
 
+    if (rc != 0 || is_shut_in(&path, object)) {
+        return rc != 0 ? rc : ADMISSION_REFUSED;
+    }
     if (acl->owner == OWNER_OF_BUCKET && !acl->explicit_grants &&
         is_old_upload_of_owner(view, object)) {
         return 0; /* it has nothing to lose, wherever it has been */
@@ -339,14 +428,19 @@ int admission_screen(struct admission_view *view,
 
     assert(object->directory == 0);
     if (has_uid(view, 0) || has_uid(view, object->info.uid) ||
-        object->is_delete_marker || is_old_upload_of_owner(view, object)) {
+        object->is_delete_marker) {
         return 0;
     }
-    rc = check_home(view, key, object, &is_home);
-    if (rc != 0 || (is_home && !is_closed(view, object))) {
+    rc = visit(view, key);
+    if (rc == 0) {
+        rc = check_home(view, key, object, &is_home);
+    }
+    if (rc != 0 || (!is_shut_in(&view->path, object) &&
+                    ((is_home && !is_closed(view, object)) ||
+                     is_old_upload_of_owner(view, object)))) {
         return rc; /* A1 */
     }
-    rc = object->has_md5 ? check_readable(view, key, object) : visit(view, key);
+    rc = object->has_md5 ? check_readable(view, key, object) : 0;
     if (rc == ADMISSION_REFUSED || rc == -ESTALE) {
         object_conceal_digests(object);
         rc = 0;

@@ -12,6 +12,9 @@
  * A3. A directory that a mount has created for another uid than the bucket's,
  *     and that the user cannot read and search, is *barred*. The user cannot
  *     change the keys below it, or list those that A2 covers.
+ * A4. A1 does not hold for a user who cannot search a directory that a mount
+ *     has closed, or a private one into which it has moved the file. The mode
+ *     that the gateway would give to the directory does not count as either.
  *
  * Only those who could chmod a file, or whom S3 allows it for an upload under
  * A1, admit it by setting its ACL, unless everyone can read it already.
@@ -34,6 +37,8 @@ struct admission_path {
     uint64_t directory; /* the last of them; 0: one is missing */
     bool has_moved;
     bool is_closed;  /* one cannot be searched */
+    bool is_private; /* and does not have the gateway's mode: see A4 */
+    bool is_shut;    /* and has been changed since its creation */
     size_t bar_size; /* of the key of the first barred one; 0: none is */
 };
 

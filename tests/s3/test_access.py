@@ -630,6 +630,40 @@ class Mounts(AccessTestCase):
                                        group=4243, extra_groups=[], timeout=s3test.TIMEOUT)
                 self.assertEqual(found.returncode == 0, statuses[0] == 200)
 
+    def test_closing_a_directory_ends_the_grants_below_it(self):
+        self.enable_versioning()
+        (self.directory / "made").mkdir()
+        for name, uid, mode, statuses in [
+                ("zero", 7, 0, [403, 403]), ("own", 4242, 0o700, [403, 200]),
+                ("made", 4242, 0o700, [403, 200]), ("search", 4242, 0o711, [200, 200])]:
+            with self.subTest(name):
+                key = f"{name}/sub/k"
+                for _ in range(2):
+                    self.write(self.other, key, ACL="public-read")
+                targets = key, *self.kept(key)
+                os.chown(self.directory / name, uid, -1)
+                (self.directory / name).chmod(mode)
+                self.assertEqual([self.statuses(*targets, user=user)
+                                  for user in (None, self.other_user)],
+                                 [[status] * 2 for status in statuses])
+        self.write(self.other, "k", ACL="public-read")
+        (self.directory / "private").mkdir(0o700)
+        (self.directory / "k").rename(self.directory / "private/k")
+        self.assertEqual(self.statuses("private/k"), [403])
+
+    def test_the_default_mode_of_a_directory_ends_no_grant(self):
+        user = s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}/home")
+        self.write(s3test.client(user), "home/k", ACL="public-read")
+        s3test.run("setfacl", "-dm", "u:7:rx,o::-", self.directory)
+        self.write(self.other, "acl/k", ACL="public-read")
+        for name in "home", "acl":
+            with self.subTest(name):
+                os.utime(self.directory / name)
+                (self.directory / name / "k").rename(self.directory / name / "moved")
+                self.assertEqual(self.statuses(f"{name}/moved"), [200])
+                (self.directory / name).chmod(0)
+                self.assertEqual(self.statuses(f"{name}/moved"), [403])
+
     def test_a_grant_stays_within_its_bucket(self):
         stranger = s3test.new_user()
         self.write(self.other, "a/public", ACL="public-read")
