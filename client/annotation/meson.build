@@ -3,5 +3,6 @@ client_sources += files(
   'portable.c',
   'record.c',
   'scratch_name.c',
+  'version_gate.c',
   'version_id.c',
 )

@@ -9,7 +9,6 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
-#include "common/acl.h"
 #include "common/memory/arena.h"
 #include "common/object/policy.h"
 
@@ -301,32 +300,17 @@ static int set_mtime(const struct copy *copy, uint64_t ino)
     return whole_submit(copy->client, on_inode(ino), &op, NULL);
 }
 
-/* The history has none of the key's directories, and outlives them. So only the
- * owner, and those who are known to pass them and to read the file, may read
- * the copy. That is no chmod, which would end the file's grants. */
 static void pass_gate(struct copy *copy, struct fs_properties *properties)
 {
-    const struct version_gate *gate = &copy->key->gate;
-    const struct fs_info *file = &copy->file;
-    Gabion__S3__Admission *admission =
-        copy->version.annotation->object->admission;
-    bool for_group = properties->acl.size == 0 && (file->mode & S_IRGRP) != 0;
-    bool for_all = for_group && (file->mode & S_IROTH) != 0;
-    uint32_t uid = for_all && gate->uid != file->uid ? gate->uid : ACL_NO_ID;
-    uint32_t gid = for_all || (for_group && gate->gid == file->gid) ? gate->gid
-                                                                    : ACL_NO_ID;
+    const struct version_inode file = { copy->file.mode, copy->file.uid,
+                                        copy->file.gid,
+                                        properties->acl.size > 0 };
+    const struct version_permissions narrowed =
+        version_gate_pass(&copy->key->gate, &copy->arena, file,
+                          copy->version.annotation->object->admission);
 
-    properties->mode &= S_IRWXU;
-    properties->acl = (struct fs_acl){ 0 };
-    if (uid != ACL_NO_ID || gid != ACL_NO_ID) {
-        properties->mode |= S_IRGRP;
-        properties->acl.data = arena_alloc(&copy->arena, ACL_READERS_SIZE);
-        properties->acl.size =
-            acl_for_readers(file->mode, uid, gid, properties->acl.data);
-    }
-    if (admission != NULL) {
-        admission->mode &= ~file->mode | properties->mode;
-    }
+    properties->mode = narrowed.mode;
+    properties->acl = (struct fs_acl){ narrowed.acl, narrowed.acl_size };
 }
 
 static int publish(struct copy *copy, uint64_t position)

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "cluster/meta/ino.h"
-#include "common/acl.h"
 #include "common/memory/arena.h"
 #include "common/text/utf8.h"
 #include "proto/annotation.pb-c.h"
@@ -89,19 +88,10 @@ static int examine(struct client *client,
 
 static void note_directory(struct version_key *key, const Gabion__Attr *attr)
 {
-    const mode_t all = S_IXGRP | S_IXOTH;
-    struct version_gate *gate = &key->gate;
-    /* With an ACL, the group's permissions are only its mask. */
-    bool admits_group = (attr->mode & S_IXGRP) != 0 && !attr->has_xattrs;
-    uint32_t gid = admits_group ? attr->gid : ACL_NO_ID;
-
     key->has_moved |= attr->arrived_ns != 0;
-    if ((attr->mode & all) != all) {
-        gate->uid =
-            !gate->is_closed || gate->uid == attr->uid ? attr->uid : ACL_NO_ID;
-        gate->gid = !gate->is_closed || gate->gid == gid ? gid : ACL_NO_ID;
-        gate->is_closed = true;
-    }
+    version_gate_add(&key->gate,
+                     (struct version_inode){ attr->mode, attr->uid, attr->gid,
+                                             attr->has_xattrs });
 }
 
 /* Find the nearest bucket. `chain[0]` is a directory, each further element

@@ -2,14 +2,8 @@
 #pragma once
 
 #include "client/annotation/history_name.h"
+#include "client/annotation/version_gate.h"
 #include "client/api/fs_whole.h"
-
-/* Who is known to pass the directories between a bucket and a key. */
-struct version_gate {
-    bool is_closed; /* otherwise everyone passes */
-    uint32_t uid;   /* may be ACL_NO_ID */
-    uint32_t gid;   /* likewise */
-};
 
 struct version_key {
     uint64_t bucket;

@@ -4,8 +4,12 @@
 
 #include <string.h>
 
+#include "common/timespec.h"
+
 #include "client/annotation/history_name.h"
 #include "client/annotation/record.h"
+#include "client/annotation/version_gate.h"
+#include "client/api/fs.h"
 #include "gateway/store/history.h"
 #include "gateway/store/key.h"
 #include "gateway/store/protection.h"
@@ -142,8 +146,46 @@ int history_edit_record_version(struct change *change,
                                         annotation, info.mode);
 }
 
+/* Get the gate of the key's directories. */
+static int get_gate(const struct change *change, struct version_gate *ret_gate)
+{
+    struct tree tree = change_tree(change);
+    const char *name = change->key;
+    int rc = 0;
+
+    *ret_gate = (struct version_gate){ 0 };
+    while (rc == 0 && strchr(name, '/') != NULL) {
+        size_t length = strcspn(name, "/");
+        struct fs_info info = { 0 };
+
+        rc = fs_whole_walk(tree.client, tree.root, name, length, &tree.root);
+        rc = rc != 0 ? rc : fs_whole_stat(tree.client, tree.root, &info);
+        version_gate_add(ret_gate,
+                         (struct version_inode){ info.mode, info.uid, info.gid,
+                                                 info.has_xattrs });
+        fs_info_clear(&info);
+        name += length + 1;
+    }
+    return rc;
+}
+
+static int set_mtime(struct client *client, struct fs_name name, int64_t ns)
+{
+    const struct fs_caller root = { .client = client };
+    const struct fs_setattr set = { .valid = FS_SET_MTIME,
+                                    .mtime = timespec_of_ns(ns) };
+    struct fs_attr unused;
+    struct fs_info file;
+    int rc = fs_whole_lookup(client, name, &file);
+
+    rc = rc != 0 ? rc : fs_setattr(&root, file.ino, &set, &unused);
+    fs_info_clear(&file);
+    return rc;
+}
+
 static int copy_file(struct change *change,
                      const struct object *object,
+                     const struct version_gate *gate,
                      struct fs_name name,
                      struct fs_condition condition)
 {
@@ -167,8 +209,19 @@ static int copy_file(struct change *change,
     properties.retention = file.retention;
     /* Of a file and its copy, only the one in the history has an anchor. */
     properties.retention.anchor = file.retention.anchor == 0 ? name.parent : 0;
+    if (gate->is_closed) {
+        const struct version_inode inode = { file.mode, file.uid, file.gid,
+                                             properties.acl.size > 0 };
+        const struct version_permissions narrowed = version_gate_pass(
+            gate, &change->arena, inode, annotation->object->admission);
+
+        properties.mode = narrowed.mode;
+        properties.acl = (struct fs_acl){ narrowed.acl, narrowed.acl_size };
+    }
     properties.annotation = annotation_encode(&change->arena, annotation);
-    return history_edit_publish(client, &file, name, condition, &properties);
+    rc = history_edit_publish(client, &file, name, condition, &properties);
+    return rc == 0 && gate->is_closed ? set_mtime(client, name, file.mtime_ns)
+                                      : rc;
 }
 
 /* Encrypt a version that is older than the encryption of its key's directory.
@@ -236,9 +289,14 @@ int history_edit_update_copy(struct change *change, uint64_t ino)
 {
     struct client *client = change->store->client;
     Gabion__S3__Annotation *annotation;
+    struct version_gate gate;
     struct fs_info file, copy;
+    mode_t mode;
     int rc = record_admission(change, change->current, false);
 
+    if (rc == 0) {
+        rc = get_gate(change, &gate);
+    }
     if (rc == 0) {
         rc = renew_annotation(change, change->current, &file, &annotation);
     }
@@ -251,8 +309,26 @@ int history_edit_update_copy(struct change *change, uint64_t ino)
         return 0; /* a mount may have made the file, with any record */
     }
     annotation->object->content_version = copy.content_version;
-    return rc != 0 ? rc
-                   : annotation_replace(client, &copy, annotation, file.mode);
+    mode = file.mode;
+    if (gate.is_closed) {
+        /* A copy that has passed a gate names its readers in an ACL. */
+        mode &= S_IRWXU | (copy.has_xattrs ? copy.mode & S_IRGRP : 0);
+    }
+    if (annotation->object->admission != NULL) {
+        annotation->object->admission->mode &= ~file.mode | mode;
+    }
+    return rc != 0 ? rc : annotation_replace(client, &copy, annotation, mode);
+}
+
+/* Whether only its directories may keep a file from other users. The rules of
+ * S3 protect an upload, and the entry of a locked file must be a link. */
+static bool relies_on_gate(const struct object *object)
+{
+    const struct fs_info *file = &object->info;
+
+    return (!object->admission.is_of_s3 || file->arrived_ns != 0) &&
+           (file->mode & (S_IRWXG | S_IRWXO)) != 0 && !file->is_retained &&
+           !fs_retention_is_set(&file->retention);
 }
 
 int history_edit_link(struct change *change,
@@ -261,6 +337,7 @@ int history_edit_link(struct change *change,
                       struct fs_condition condition,
                       bool is_at_key)
 {
+    struct version_gate gate = { 0 };
     int rc = history_edit_record_version(change, object);
 
     if (rc == 0) {
@@ -269,11 +346,16 @@ int history_edit_link(struct change *change,
     if (rc == 0) {
         rc = follow_directory(change, &object->info);
     }
-    if (rc == 0) {
+    if (rc == 0 && !is_at_key && relies_on_gate(object)) {
+        rc = get_gate(change, &gate);
+    }
+    if (rc == 0 && !gate.is_closed) {
         rc = (is_at_key ? fs_whole_relink : fs_whole_link)(
             change->store->client, &object->info, name, condition);
     }
-    return rc == -EXDEV ? copy_file(change, object, name, condition) : rc;
+    return rc == -EXDEV || (rc == 0 && gate.is_closed)
+               ? copy_file(change, object, &gate, name, condition)
+               : rc;
 }
 
 int history_edit_restore(struct change *change,

@@ -44,7 +44,8 @@ MUST_CHECK int history_edit_record_version(struct change *change,
 MUST_CHECK int history_edit_update_copy(struct change *change, uint64_t ino);
 
 /* Give a file another name. A directory to which a client is confined is a
- * realm that no hard link may enter or leave, so there the file is copied. */
+ * realm that no hard link may enter or leave, so there the file is copied.
+ * So is one that private directories protect: see version_gate.h. */
 MUST_CHECK int history_edit_link(struct change *change,
                                  const struct object *object,
                                  struct fs_name name,

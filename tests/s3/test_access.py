@@ -607,6 +607,29 @@ class Mounts(AccessTestCase):
         self.write(self.other, "k")
         self.assertEqual(self.statuses(*self.kept("k")), [403])
 
+    def test_an_archived_file_is_as_private_as_its_directories(self):
+        self.enable_versioning()
+        self.publish_all()
+        for name in "replaced", "deleted", "opened":
+            with self.subTest(name):
+                top, key = self.directory / name, f"{name}/k"
+                top.mkdir(0o700)
+                os.chown(top, 4242, 7)
+                (top / "k").write_bytes(b"secret")
+                os.utime(top / "k", (1000, 1000))
+                if name == "opened":
+                    (top / "k").open("r+b").close()
+                version = self.other.head_object(Bucket=self.bucket, Key=key)["VersionId"]
+                if name == "deleted":
+                    self.other.delete_object(Bucket=self.bucket, Key=key)
+                else:
+                    self.write(self.other, key)
+                s3test.run("rm", "-r", top)
+                self.assertEqual(self.statuses(f"{key}?versionId={version}"), [403])
+                reply = self.other.get_object(Bucket=self.bucket, Key=key, VersionId=version)
+                self.assertEqual([reply["Body"].read(), reply["LastModified"].timestamp()],
+                                 [b"secret", 1000])
+
     def test_a_kept_version_is_as_private_as_its_directories(self):
         self.enable_versioning()
         self.publish_all()
