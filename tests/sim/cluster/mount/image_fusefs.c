@@ -37,6 +37,7 @@ REPLACE(mount_journal_check);
 REPLACE(status_journals_print);
 REPLACE(scope_is_own);
 REPLACE(scope_is_service);
+REPLACE(manager_has_thread);
 REPLACE(manager_is_stopping);
 REPLACE(netdev_mark);
 REPLACE(sleep_watch_new);
@@ -174,6 +175,11 @@ bool sim_scope_is_own(void)
 }
 
 bool sim_scope_is_service(void)
+{
+    return false;
+}
+
+bool sim_manager_has_thread(uint32_t)
 {
     return false;
 }
