@@ -1,5 +1,6 @@
 #include "gateway/store/bucket.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -138,6 +139,7 @@ enum s3_error bucket_create(struct s3_request *request,
     if (rc == 0 &&
         settings->versioning != GABION__S3__BUCKET__VERSIONING__UNVERSIONED &&
         bucket_load(request, name, &bucket) == S3_OK) {
+        assert(bucket != NULL);
         (void)!bucket_begin_history(request->store, bucket);
     }
     if (rc == -EEXIST) {

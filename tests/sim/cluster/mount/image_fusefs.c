@@ -179,8 +179,9 @@ bool sim_scope_is_service(void)
     return false;
 }
 
-bool sim_manager_has_thread(uint32_t)
+bool sim_manager_has_thread(uint32_t tid)
 {
+    (void)tid;
     return false;
 }
 
