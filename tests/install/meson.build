@@ -21,7 +21,7 @@ test('release', files('release.sh'), suite: 'install', timeout: 120)
 test('manual', files('manual.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 120)
 test('skips', files('skips.sh'), suite: 'install', timeout: 120)
 # scripts/soak runs more seeds, and scripts/test kernels some in guests.
-foreach seed : ['1', '2', '3']
+foreach seed : ['1', '2', '3', '61']
   test('machines_' + seed, files('machines.sh'), args: [meson.project_build_root()], env: {'SEED': seed},
     suite: seed == '1' ? ['extended', 'essential'] : 'extended', priority: 30, timeout: 600)
 endforeach
