@@ -38,7 +38,7 @@ static const char help[] =
     "Examples:\n"
     "  gabion keys show >/mnt/usb/recovery.key\n"
     "  gabion keys confirm </mnt/usb/recovery.key\n"
-    "  gabion keys export /root/keys /srv/disk1 /srv/disk2\n";
+    "  gabion keys export /run/keys /srv/disk1 /srv/disk2\n";
 /* clang-format on */
 
 /* Errors: -ENOENT */
