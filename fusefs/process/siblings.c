@@ -127,8 +127,10 @@ static bool read_origin(int fd,
                                   bytes, size);
         }
     }
-    is_wanted = origin != NULL && origin->format == SUCCESSION_FORMAT &&
-                origin->cluster == cluster && !origin->is_by_descriptor;
+    is_wanted =
+        origin != NULL && origin->format == SUCCESSION_FORMAT &&
+        (cluster == SIBLINGS_ANY_CLUSTER || origin->cluster == cluster) &&
+        !origin->is_by_descriptor;
     if (is_wanted) {
         ret_mount->device_major = origin->device_major;
         ret_mount->device_minor = origin->device_minor;

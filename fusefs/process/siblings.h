@@ -18,6 +18,8 @@ struct sibling {
     struct mountpoint_line mount;
 };
 
+constexpr uint64_t SIBLINGS_ANY_CLUSTER = 0;
+
 typedef void sibling_visitor(void *context, struct sibling *sibling);
 
 /* Visit the processes that serve a mount of the cluster, except mounts by

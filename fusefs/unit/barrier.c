@@ -21,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/fanotify.h>
+#include <sys/inotify.h>
 #include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/signalfd.h>
@@ -32,6 +33,7 @@
 #include "common/text/path.h"
 #include "common/thread/process.h"
 #include "fusefs/process/daemon.h"
+#include "fusefs/process/siblings.h"
 #include "fusefs/process/syslog_forwarder.h"
 #include "fusefs/system/manager.h"
 #include "fusefs/system/manager_unit.h"
@@ -47,8 +49,8 @@
 /* How long the boot waits for the cover to appear. */
 #define COVER_MS 30000
 
-/* A cover that has been on top for this long is not in the middle of an
- * unmount. */
+/* A mount that has been without a process for this long is not in the middle of
+ * an unmount. */
 #define EXPOSED_MS 3000
 
 /* How many local directories are watched, and how deep. The boot waits for the
@@ -300,13 +302,39 @@ static void start_thread(void *(*run)(void *), struct barrier *barrier)
     (void)pthread_detach(thread);
 }
 
-/* ------------------------------------------------------------- a dead cover */
+/* ------------------------------------------------------------- a dead mount */
 
-/* systemd takes it for the mount, which a signal or fusermount3 has removed. */
-static void report_dead_cover(const char *mountpoint)
+struct orphan {
+    struct mountpoint_line mount;
+    bool is_served;
+};
+
+static void note_server(void *context, struct sibling *sibling)
 {
-    if (mountpoint_is_covered(mountpoint) &&
-        !manager_unit_is_stopping(mountpoint) &&
+    struct orphan *orphan = context;
+
+    orphan->is_served |=
+        sibling->mount.device_major == orphan->mount.device_major &&
+        sibling->mount.device_minor == orphan->mount.device_minor;
+}
+
+/* A request would keep a live mount busy, and delay its expiry. */
+static bool lacks_client(const char *mountpoint)
+{
+    struct orphan orphan = { .is_served = false };
+
+    if (mountpoint_find(mountpoint, &orphan.mount) != 0) {
+        return false;
+    }
+    siblings_visit(SIBLINGS_ANY_CLUSTER, note_server, &orphan);
+    return !orphan.is_served;
+}
+
+/* All processes of the mount may have been killed. Or systemd takes the cover
+ * for the mount, which a signal or fusermount3 has removed. */
+static void report_dead_mount(const char *mountpoint)
+{
+    if (lacks_client(mountpoint) && !manager_unit_is_stopping(mountpoint) &&
         mountpoint_is_dead(mountpoint)) {
         log_error("the mount has been disconnected; restart its unit "
                   "mountpoint=%s",
@@ -373,6 +401,7 @@ static bool serve(struct barrier *barrier)
         { .fd = open_signals(), .events = POLLIN },
         { .fd = open(MOUNTPOINT_TABLE, O_RDONLY | O_CLOEXEC),
           .events = POLLPRI },
+        { .fd = inotify_init1(IN_CLOEXEC), .events = POLLIN },
     };
     int64_t end_ms = INT64_MAX;
     int64_t report_ms = INT64_MAX;
@@ -384,17 +413,24 @@ static bool serve(struct barrier *barrier)
     }
     start_thread(hasten, barrier);
     while (clock_mono_ms() < end_ms) {
+        char events[256];
+
+        /* The boot may create the device later than this service. */
+        (void)inotify_add_watch(polled[2].fd, "/dev/fuse", IN_CLOSE_WRITE);
         (void)poll(polled, sizeof polled / sizeof *polled,
                    end_ms == INT64_MAX && report_ms == INT64_MAX ? -1
                                                                  : CHECK_MS);
         if (polled[1].revents != 0) {
             protect(barrier);
-            report_ms = mountpoint_is_covered(barrier->mountpoint)
-                            ? MIN(report_ms, clock_mono_ms() + EXPOSED_MS)
-                            : INT64_MAX;
+        }
+        if ((polled[2].revents != 0 &&
+             read(polled[2].fd, events, sizeof events) > 0) ||
+            (polled[1].revents != 0 &&
+             mountpoint_is_covered(barrier->mountpoint))) {
+            report_ms = MIN(report_ms, clock_mono_ms() + EXPOSED_MS);
         }
         if (clock_mono_ms() >= report_ms) {
-            report_dead_cover(barrier->mountpoint);
+            report_dead_mount(barrier->mountpoint);
             report_ms = INT64_MAX;
         }
         if (polled[0].revents != 0) {

@@ -110,6 +110,11 @@ run "killing the parent too" 'kill -9 $(pgrep --full "^/sbin/mount.gabion.* host
     ! grep -Eqsx "gabion-(fusefs|respawn)" /proc/$pid/comm || echo $pid; done)'
 await_status /mnt/short "disconnected.*restart its unit"
 run "restarting a dead mount" 'systemctl restart /mnt/short; test -e /mnt/short/file'
+await_status /mnt/short "connected to the cluster"
+run "killing the whole unit" 'systemctl kill --signal=KILL /mnt/short'
+await_status /mnt/short "disconnected.*restart its unit"
+run "restarting a killed unit" 'systemctl restart /mnt/short; test -e /mnt/short/file'
+await_status /mnt/short "connected to the cluster"
 run "fusermount3" 'fusermount3 -uz /mnt/short'
 await_status /mnt/short "disconnected.*restart its unit"
 run "restarting its cover" 'systemctl restart /mnt/short; test -e /mnt/short/file'
