@@ -7,6 +7,7 @@
 #include "cli/admin/newest_map.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
+#include "common/crypto/sealed_master.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
 
@@ -63,6 +64,9 @@ int s3_master_read(const struct tree_call *call,
     }
     if (reply->info[0]->annotation.len == sizeof *ret_master) {
         memcpy(ret_master, reply->info[0]->annotation.data, sizeof *ret_master);
+    } else if (reply->info[0]->annotation.len > 0) {
+        errmsg_set(msg, SEALED_MASTER_ADVICE);
+        rc = -EBADMSG;
     } else {
         errmsg_set(msg, "the cluster has no master secret for S3 users");
         rc = -ENOKEY;

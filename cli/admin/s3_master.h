@@ -14,7 +14,9 @@ MUST_CHECK int s3_inspect(const struct tree_call *call,
                           Gabion__InspectReply **ret_reply,
                           struct errmsg *msg);
 
-/* Errors: -ENOKEY the cluster has none yet */
+/* Errors: -ENOKEY the cluster has none yet; -EBADMSG the nodes cannot decrypt
+ * it
+ */
 MUST_CHECK int s3_master_read(const struct tree_call *call,
                               struct access_key_master *ret_master,
                               struct errmsg *msg);

@@ -14,7 +14,7 @@
 #define PAUSE_MS 200
 
 /* `ret_key` is NULL if no key was requested. Errors: -EAGAIN the node does not
- * have the newest cluster map; -ENOKEY; those of to_node() */
+ * have the newest cluster map; -ENOKEY; -EKEYREJECTED; those of to_node() */
 static int ask(struct rpc_client *rpc,
                uint32_t node,
                const char *address,
@@ -33,7 +33,9 @@ static int ask(struct rpc_client *rpc,
         bool is_unchecked = ret_key == NULL && rc != -ENOKEY; /* its key file */
 
         errmsg_set(msg, "%s", call.why.text);
-        rc = rc == -EAGAIN || is_unchecked ? -EAGAIN : -ENOKEY;
+        if (rc != -EKEYREJECTED) {
+            rc = rc == -EAGAIN || is_unchecked ? -EAGAIN : -ENOKEY;
+        }
     } else if (ret_key != NULL && reply->key.len != CIPHER_KEY_SIZE) {
         errmsg_set(msg, "%s: %s", address, err_text(EPROTO));
         rc = -ENOKEY;
@@ -107,4 +109,17 @@ int key_client_confirm(struct rpc_client *rpc,
                &GET_KEY_REQUEST(.cluster = cluster, .number = key->number,
                                 .check = key->check),
                NULL, &msg);
+}
+
+/* No key has number 0. Release 0.6.0 therefore replies with ENOKEY. */
+int key_client_check_unexposed(struct rpc_client *rpc,
+                               uint32_t node,
+                               const char *address,
+                               uint64_t cluster,
+                               struct errmsg *msg)
+{
+    int rc = ask(rpc, node, address,
+                 &GET_KEY_REQUEST(.cluster = cluster, .check = 1), NULL, msg);
+
+    return rc == -ENOKEY ? 0 : rc;
 }

@@ -35,3 +35,12 @@ MUST_CHECK int key_client_confirm(struct rpc_client *rpc,
                                   const char *address,
                                   uint64_t cluster,
                                   const Gabion__DataKey *key);
+
+/* Have `node` confirm that its key file is on no data disk (KEY_FILE_EXPOSED).
+ * Errors, described in `msg`: -EKEYREJECTED it is; any other if that is unknown
+ */
+MUST_CHECK int key_client_check_unexposed(struct rpc_client *rpc,
+                                          uint32_t node,
+                                          const char *address,
+                                          uint64_t cluster,
+                                          struct errmsg *msg);

@@ -147,7 +147,7 @@ ROW(CREATE_DRAFT, create_draft, apply_create_draft, TRAITS(OP_UNCACHED), \
     AFTER(NULL), HISTORY(0), LOCKS(0), INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(0), REPLAY(REPEAT_RECOGNIZED, EXCUSE_NONE, true, 0)) \
 ROW(ANNOTATE, annotate, apply_annotate, TRAITS(OP_UNCACHED), \
-    LEVEL(body->keeps_ctime ? FEATURE_LEVEL_CLASSES : FEATURE_LEVEL_WHOLE_FILES), \
+    LEVEL(level_of_annotate(body)), \
     VALIDATE(validate_annotate(body, msg)), SPACE(room_for_annotate(body)), AFTER(NULL), \
     HISTORY(KEEPS_CHANGED), LOCKS(0), INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(confine_annotate(authorizer, body, why)), \

@@ -6,4 +6,5 @@ common_sources += files(
   'inline_cipher.c',
   'key_file.c',
   'key_ring.c',
+  'sealed_master.c',
 )

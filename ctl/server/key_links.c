@@ -18,9 +18,11 @@
 
 #define N_NAMES (VAULT_CONFIRMED + 2u)
 
-/* Drafts, damaged files and the backups of editors. */
-#define LEFTOVERS \
-    "@(" NODE_FILES_KEYS "|authority.pem|admin.pem|node-+([0-9]).pem)*"
+/* These include drafts, damaged files and the backups of editors. */
+#define NODE_IDENTITIES "@(@(node|renewed)-+([0-9])|identity).pem*"
+#define SECRETS \
+    "@(@(" NODE_FILES_KEYS "|authority.pem|admin.pem)*|" NODE_IDENTITIES ")"
+#define SEALING "@(" KEY_STORE_VAULT "|recovery.)*"
 
 bool key_links_is_file(const char *path)
 {
@@ -151,17 +153,38 @@ int key_links_add(struct key_store *store,
 
 /* ------------------------------------------------------------------ moving */
 
+/* Whether the store's file `name` is `path` itself, as through a link. */
+static bool is_stored_as(struct key_store *store,
+                         const char *path,
+                         const char *name)
+{
+    struct stat stored;
+    struct stat status;
+
+    return stat(key_store_path(store, store->dir, name), &stored) == 0 &&
+           stat(path, &status) == 0 && stored.st_dev == status.st_dev &&
+           stored.st_ino == status.st_ino;
+}
+
+/* The identity of a node can be issued again, so it is not set aside. */
 static int remove_leftover(struct key_store *store,
                            const char *path,
                            struct errmsg *msg)
 {
-    int rc;
+    const char *name = strrchr(path, '/') + 1;
+    bool is_needed = is_stored_as(store, path, name);
+    int rc = 0;
     int fd;
 
-    if (!key_links_is_file(path)) {
+    for (size_t i = 0; i < VAULT_CONFIRMED; i++) {
+        is_needed |= is_stored_as(store, path, key_store_names[i]);
+    }
+    if (is_needed || !key_links_is_file(path)) {
         return 0;
     }
-    rc = key_store_set_aside(store, path, strrchr(path, '/') + 1, msg);
+    if (fnmatch(NODE_IDENTITIES, name, FNM_EXTMATCH) != 0) {
+        rc = key_store_set_aside(store, path, name, msg);
+    }
     if (rc == 0) {
         rc = sync_places(path, key_store_path(store, store->dir, "."), msg);
     }
@@ -170,28 +193,61 @@ static int remove_leftover(struct key_store *store,
                 &store->arena);
 }
 
-static int is_leftover(const struct dirent *entry)
-{
-    return fnmatch(LEFTOVERS, entry->d_name, FNM_EXTMATCH) == 0;
-}
-
 static int remove_leftovers(struct key_store *store,
-                            const char *config,
+                            const char *dir,
+                            const char *pattern,
                             struct errmsg *msg)
 {
     struct dirent **entries = NULL;
-    int n = scandir(config, &entries, is_leftover, alphasort);
-    int rc = n < 0 ? server_files_describe(-errno, config, msg) : 0;
+    int n = scandir(dir, &entries, NULL, alphasort);
+    int rc = n < 0 ? server_files_describe(-errno, dir, msg) : 0;
 
     for (int i = 0; i < n; i++) {
-        if (rc == 0) {
-            rc = remove_leftover(
-                store, key_store_path(store, config, entries[i]->d_name), msg);
+        const char *name = entries[i]->d_name;
+
+        if (rc == 0 && fnmatch(pattern, name, FNM_EXTMATCH) == 0) {
+            rc = remove_leftover(store, key_store_path(store, dir, name), msg);
         }
         free(entries[i]);
     }
     free(entries);
     return rc;
+}
+
+/* The owner may have copied the store's files without a sync. */
+static int sync_store(struct key_store *store, struct errmsg *msg)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < VAULT_CONFIRMED && rc == 0; i++) {
+        const char *path =
+            key_store_path(store, store->dir, key_store_names[i]);
+        int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+        rc = server_files_describe(fd >= 0 && fsync(fd) == 0 ? 0 : -errno, path,
+                                   msg);
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+    }
+    return rc;
+}
+
+int key_links_erase(struct key_store *store,
+                    const char *dir,
+                    bool with_sealing,
+                    struct errmsg *msg)
+{
+    int rc = key_store_check_replaces(store, dir, msg);
+
+    if (rc == 0) {
+        rc = sync_store(store, msg);
+    }
+    if (rc == 0) {
+        rc = remove_leftovers(store, dir, SECRETS, msg);
+    }
+    return rc == 0 && with_sealing ? remove_leftovers(store, dir, SEALING, msg)
+                                   : rc;
 }
 
 /* A node accepts no link in a data directory that it has yet to initialize. */
@@ -238,7 +294,7 @@ int key_links_move_out(struct key_store *store,
     if (rc == 0) {
         rc = key_links_move_renewed(store, disk, msg);
     }
-    return rc == 0 ? remove_leftovers(store, disk->config, msg) : rc;
+    return rc == 0 ? remove_leftovers(store, disk->config, SECRETS, msg) : rc;
 }
 
 /* `source` may be NULL. */
@@ -301,4 +357,27 @@ int key_links_resolve(struct key_store *store,
         }
     }
     return rc;
+}
+
+int key_links_retire(struct key_store *store,
+                     const struct server_disk *disk,
+                     struct errmsg *msg)
+{
+    const char *conf = key_store_path(store, disk->config, SERVER_CONF);
+    int rc = 0;
+
+    /* A link in --dir may lead through the disk's. */
+    for (size_t i = 0; i < N_NAMES && rc == 0; i++) {
+        const char *name = name_at(store, disk, i);
+        const char *path = key_store_path(store, disk->config, name);
+        struct stat status;
+
+        if (lstat(key_store_path(store, store->dir, name), &status) != 0 ||
+            !S_ISLNK(status.st_mode)) {
+            rc = replace_link(path, NULL, msg);
+        }
+    }
+    return rc == 0 && !is_stored_as(store, conf, SERVER_CONF)
+               ? server_files_remove(conf, msg)
+               : rc;
 }

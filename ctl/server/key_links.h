@@ -31,6 +31,21 @@ MUST_CHECK int key_links_resolve(struct key_store *store,
                                  const struct server_disk *disk,
                                  struct errmsg *msg);
 
+/* With --dir: remove the links and cluster.conf from the disk's own `config`,
+ * so that a start without --dir asks for it. */
+MUST_CHECK int key_links_retire(struct key_store *store,
+                                const struct server_disk *disk,
+                                struct errmsg *msg);
+
+/* Overwrite and remove the keys and identities in `dir`, and with
+ * `with_sealing` any vault and recovery key. The store first gets what it lacks
+ * of them. Links stay, and so does a file to which the store links.
+ * Errors: also those of key_store_check_replaces() */
+MUST_CHECK int key_links_erase(struct key_store *store,
+                               const char *dir,
+                               bool with_sealing,
+                               struct errmsg *msg);
+
 /* Replace the disk's vault. */
 MUST_CHECK int key_links_put_vault(struct key_store *store,
                                    const char *config,

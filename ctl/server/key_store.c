@@ -3,7 +3,6 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -13,6 +12,7 @@
 #include "common/crypto/digest.h"
 #include "common/encoding.h"
 #include "common/fd_io.h"
+#include "ctl/server/key_merge.h"
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
 
@@ -131,6 +131,32 @@ int key_store_adopt(struct key_store *store,
 
     return text != NULL ? put(store, name, text, msg)
                         : key_store_set_aside(store, path, name, msg);
+}
+
+int key_store_check_replaces(struct key_store *store,
+                             const char *dir,
+                             struct errmsg *msg)
+{
+    const char *path = key_store_path(store, dir, NODE_FILES_KEYS);
+    const char *keys =
+        read_text(store, key_store_path(store, store->dir, NODE_FILES_KEYS));
+    const char *other = read_text(store, path);
+
+    for (size_t i = 0; i < VAULT_CONFIRMED; i++) {
+        const char *own = key_store_path(store, store->dir, key_store_names[i]);
+
+        if (!server_copies_is_intact(own)) {
+            errmsg_set(msg, "%s is missing or damaged", own);
+            return -ENOKEY;
+        }
+    }
+    if (other != NULL && server_copies_is_intact(path) &&
+        (keys == NULL || !key_merge_has_all(keys, other))) {
+        errmsg_set(msg, "%s has a key that %s/" NODE_FILES_KEYS " lacks", path,
+                   store->dir);
+        return -ENOKEY;
+    }
+    return 0;
 }
 
 /* -------------------------------------------------------- the recovery key */
@@ -312,81 +338,23 @@ static bool is_better(const struct version *a, const struct version *b)
                                             : a->time.tv_nsec > b->time.tv_nsec;
 }
 
-/* Whether the key file `text` has each key of `other`. */
-static bool has_keys_of(struct key_store *store,
-                        const char *text,
-                        const char *other)
+/* The key file `*best` gets the keys of all versions, so that no date costs
+ * one. Data may be encrypted with those in `sealed`, so they keep their
+ * numbers. */
+static void complete_keys(struct key_store *store,
+                          const struct version *versions,
+                          size_t n,
+                          const struct version *sealed,
+                          const char **best)
 {
-    char *rest = arena_strdup(&store->arena, other);
-    const char *line;
-
-    while ((line = strsep(&rest, "\n")) != NULL) {
-        line += strspn(line, " \t");
-        if (line[0] != '#' && strstr(text, line) == NULL) {
-            return false;
+    if (sealed->is_intact) {
+        *best = key_merge(*best, sealed->text, true, &store->arena);
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (versions[i].is_intact) {
+            *best = key_merge(*best, versions[i].text, false, &store->arena);
         }
     }
-    return true;
-}
-
-static bool has_number(struct key_store *store,
-                       const char *text,
-                       unsigned long number)
-{
-    char *rest = arena_strdup(&store->arena, text);
-    const char *line;
-
-    while ((line = strsep(&rest, "\n")) != NULL) {
-        if (strtoul(line, NULL, 10) == number) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* The key file `text`, after the keys of `other` whose numbers it lacks. */
-static const char *with_keys_of(struct key_store *store,
-                                const char *text,
-                                const char *other)
-{
-    char *rest = arena_strdup(&store->arena, other);
-    const char *added = "";
-    const char *line;
-
-    while ((line = strsep(&rest, "\n")) != NULL) {
-        unsigned long number = strtoul(line, NULL, 10);
-
-        if (number != 0 && !has_number(store, text, number)) {
-            added = arena_printf(&store->arena, "%s%s\n", added, line);
-        }
-    }
-    return arena_printf(&store->arena, "%s%s", added, text);
-}
-
-/* No date may cost a data key. Of versions that contradict each other, all are
- * kept. */
-static int complete_keys(struct key_store *store,
-                         const struct version *versions,
-                         size_t n,
-                         const char **best,
-                         struct errmsg *msg)
-{
-    int rc = 0;
-
-    for (size_t i = 0; i < n && rc == 0; i++) {
-        const char *text = versions[i].text;
-
-        if (!versions[i].is_intact || has_keys_of(store, *best, text)) {
-            continue;
-        }
-        *best = has_keys_of(store, text, *best)
-                    ? text
-                    : with_keys_of(store, *best, text);
-        if (!has_keys_of(store, *best, text)) {
-            rc = put_former(store, NODE_FILES_KEYS, text, strlen(text), msg);
-        }
-    }
-    return rc;
 }
 
 static int gather(struct key_store *store,
@@ -401,8 +369,8 @@ static int gather(struct key_store *store,
     struct version *versions =
         ARENA_NEW(&store->arena, struct version, 1 + 2 * store->n);
     const struct version *best = versions;
+    struct version sealed = { 0 };
     size_t n = 0;
-    int rc = 0;
 
     versions[n++] = store->is_export
                         ? (struct version){ 0 }
@@ -411,7 +379,9 @@ static int gather(struct key_store *store,
         versions[n++] =
             read_version(store, store->configs[i], name,
                          is_first || vault_is_open(&store->vaults[i]));
-        versions[n++] = sealed_version(store, i, item);
+        versions[n] = sealed_version(store, i, item);
+        sealed = is_better(&versions[n], &sealed) ? versions[n] : sealed;
+        n++;
     }
     for (size_t i = 1; i < n; i++) {
         best = is_better(&versions[i], best) ? &versions[i] : best;
@@ -426,12 +396,11 @@ static int gather(struct key_store *store,
     }
     store->items[item] = best->text;
     if (item == VAULT_DATA_KEYS) {
-        rc = complete_keys(store, versions, n, &store->items[item], msg);
+        complete_keys(store, versions, n, &sealed, &store->items[item]);
     }
-    if (rc != 0 ||
-        (!store->is_idle && !versions[0].is_intact &&
-         !server_files_is_missing(key_store_path(store, store->dir, name)))) {
-        return rc;
+    if (!store->is_idle && !versions[0].is_intact &&
+        !server_files_is_missing(key_store_path(store, store->dir, name))) {
+        return 0;
     }
     return put(store, name, store->items[item], msg);
 }

@@ -68,6 +68,12 @@ MUST_CHECK int key_store_set_aside(struct key_store *store,
                                    const char *name,
                                    struct errmsg *msg);
 
+/* Check that the store can take the place of `dir`: its files are intact, and
+ * have all data keys. Errors: -ENOKEY */
+MUST_CHECK int key_store_check_replaces(struct key_store *store,
+                                        const char *dir,
+                                        struct errmsg *msg);
+
 /* Read a recovery key. White space and hyphens do not matter.
  * Errors: those of text_file_read(); -EINVAL it is none */
 MUST_CHECK int key_store_read_recovery(const char *path,

@@ -1,6 +1,7 @@
 ctl_sources += files(
   'children.c',
   'key_links.c',
+  'key_merge.c',
   'key_store.c',
   'keys_command.c',
   'server.c',
@@ -10,6 +11,7 @@ ctl_sources += files(
   'server_chores.c',
   'server_copies.c',
   'server_create.c',
+  'server_departure.c',
   'server_disks.c',
   'server_files.c',
   'server_history.c',
@@ -23,6 +25,7 @@ ctl_sources += files(
   'server_successor.c',
   'server_task_finish.c',
   'server_task_mirror.c',
+  'server_task_seal.c',
   'server_task_view.c',
   'server_tasks.c',
   'server_welcome.c',

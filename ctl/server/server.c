@@ -111,7 +111,8 @@ static int step(struct server *server)
         server->n_changes = server->nodes.n_changes;
     }
     server_pair_follow(&server->pair, &server->nodes);
-    server_chores_follow(&server->chores, &server->nodes);
+    server_chores_follow(&server->chores, &server->nodes,
+                         server->late_ms == INT64_MAX);
     return 0;
 }
 
@@ -252,7 +253,7 @@ static int serve(struct server *server, struct errmsg *msg)
     if (server->control >= 0) {
         (void)close(server->control);
     }
-    children_abandon(&server->nodes.children, &server->chores.child);
+    server_chores_stop(&server->chores, &server->nodes);
     /* They need the nodes until they have ended. */
     children_stop(&server->nodes.children, services,
                   sizeof services / sizeof(struct child *));

@@ -12,6 +12,7 @@
 #include "common/fd_io.h"
 #include "ctl/host/host_copy.h"
 #include "ctl/host/host_mounts.h"
+#include "ctl/server/server_departure.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_history.h"
 #include "ctl/server/server_keys.h"
@@ -252,7 +253,8 @@ static void disown(struct server_disks *disks, const struct server_disk *old)
 {
     const char *data = server_files_data(disks, old);
 
-    if (rename(data, server_files_path(disks, old->path, "replaced")) != 0 ||
+    if (rename(data, server_files_path(disks, old->path, SERVER_REPLACED)) !=
+            0 ||
         fd_sync_parent(data) != 0) {
         (void)fprintf(
             stderr,
@@ -449,19 +451,27 @@ static int replace(struct server_nodes *nodes,
                                 .keeps_blocks = copies,
                                 .is_copied = copies };
     int rc = run_task(nodes, &plan, msg);
+    const struct server_departure departure =
+        server_departure_plan(disks, plan.node);
+    const char *keys;
 
     if (rc == 0) {
         rc = copies ? hand_over(nodes, &plan, new, msg)
                     : rebuild(nodes, &plan, new, is_forced, msg);
     }
-    if (rc == 0) {
-        rc = run_task(nodes, &plan, msg);
+    if (rc != 0) {
+        return rc;
     }
+    keys = server_departure_run(nodes, &departure);
+    rc = run_task(nodes, &plan, msg);
     if (rc == 0) {
         errmsg_set(
-            msg, "%s is now node %" PRIu32 ". %s", new->path, plan.node,
+            msg, "%s is now node %" PRIu32 ". %s%s", new->path, plan.node,
             copies ? "It has all data of the old disk, which can be unmounted."
-                   : "'gabion repair' waits until it has its data.");
+                   : "'gabion repair' waits until it has its data.",
+            keys);
+    } else if (keys[0] != '\0') {
+        errmsg_set(msg, "%s.%s", arena_strdup(&disks->arena, msg->text), keys);
     }
     return rc;
 }
@@ -472,12 +482,19 @@ void server_changes_drop_removed(struct server_nodes *nodes,
     for (size_t i = 0; i < task->n_removed; i++) {
         struct server_disk *disk =
             server_disks_find(&nodes->disks, task->removed[i]);
+        const struct server_departure departure =
+            server_departure_plan(&nodes->disks, task->removed[i]);
 
         if (disk != NULL) {
             (void)fprintf(stderr, "note: %s is no longer part of the cluster\n",
                           disk->path);
             nodes->list[disk - nodes->disks.list].removed_node = disk->node;
             server_nodes_stop(nodes, disk);
+        }
+        if (departure.may_have_keys) {
+            (void)fprintf(
+                stderr, "note: node %" PRIu32 " has been removed.%s\n",
+                departure.node, server_departure_run(nodes, &departure));
         }
         server_state_forget_node(&nodes->disks, task->removed[i]);
     }

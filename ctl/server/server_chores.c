@@ -61,23 +61,49 @@ static int run_chores(const struct child *child)
     return EXIT_SUCCESS;
 }
 
-void server_chores_follow(struct server_chores *chores,
-                          struct server_nodes *nodes)
+/* child_main_fn */
+static int run_sealing(const struct child *child)
+{
+    return succeeds(child->context, TASK_SEAL_MASTER) ? EXIT_SUCCESS
+                                                      : EXIT_FAILURE;
+}
+
+/* Start `run` again after each change, once `n_min` nodes are ready. */
+static void follow(struct server_chore *chore,
+                   struct server_nodes *nodes,
+                   child_main_fn *run,
+                   size_t n_min)
 {
     size_t n_ready = 0;
 
-    if (chores->n_changes == nodes->n_changes) {
+    if (chore->n_changes == nodes->n_changes) {
         return;
     }
-    children_abandon(&nodes->children, &chores->child);
+    children_abandon(&nodes->children, &chore->child);
     for (size_t i = 0; i < nodes->disks.n; i++) {
         n_ready += nodes->disks.list[i].state == DISK_ACTIVE &&
                    nodes->list[i].daemon.is_ready;
     }
-    if (n_ready > 1) {
-        chores->n_changes = nodes->n_changes;
-        chores->child =
-            (struct child){ .main = run_chores, .context = &nodes->disks };
-        children_add(&nodes->children, &chores->child);
+    if (n_ready >= n_min) {
+        chore->n_changes = nodes->n_changes;
+        chore->child = (struct child){ .main = run, .context = &nodes->disks };
+        children_add(&nodes->children, &chore->child);
     }
+}
+
+void server_chores_follow(struct server_chores *chores,
+                          struct server_nodes *nodes,
+                          bool has_started)
+{
+    follow(&chores->replicas, nodes, run_chores, 2);
+    if (has_started) {
+        follow(&chores->sealing, nodes, run_sealing, 1);
+    }
+}
+
+void server_chores_stop(struct server_chores *chores,
+                        struct server_nodes *nodes)
+{
+    children_abandon(&nodes->children, &chores->replicas.child);
+    children_abandon(&nodes->children, &chores->sealing.child);
 }

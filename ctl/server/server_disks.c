@@ -250,10 +250,13 @@ static int prepare(struct server_disks *disks,
                    struct errmsg *msg)
 {
     char *address = NULL;
-    /* The disk of another cluster must get none of this one's keys. */
+    /* A replaced disk, or that of another cluster, must get no keys. */
     int rc = server_address_read(disks, disk, &address, msg);
 
     if (rc != -EEXIST) {
+        rc = server_serial_check(disks, disk, msg);
+    }
+    if (rc == 0) {
         rc = server_keys_furnish(disks, disk, msg);
     }
     if (rc == 0) {
@@ -261,9 +264,6 @@ static int prepare(struct server_disks *disks,
     }
     if (rc == 0) {
         rc = server_address_read(disks, disk, &address, msg);
-    }
-    if (rc == 0) {
-        rc = server_serial_check(disks, disk, msg);
     }
     if (rc == 0) {
         server_serial_remember(disks, disk);

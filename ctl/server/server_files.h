@@ -10,6 +10,7 @@
 #define SERVER_SERIAL      "serial"
 #define SERVER_HISTORY     "takeovers"
 #define SERVER_CREATING    "creating"
+#define SERVER_REPLACED    "replaced" /* the former data directory */
 
 char *server_files_path(struct server_disks *disks,
                         const char *dir,

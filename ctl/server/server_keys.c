@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <linux/magic.h>
@@ -12,7 +13,9 @@
 
 #include "cli/node_files.h"
 #include "common/crypto/key_file.h"
+#include "ctl/host/host_container.h"
 #include "ctl/host/host_control.h"
+#include "ctl/host/host_mounts.h"
 #include "ctl/server/key_links.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_copies.h"
@@ -384,6 +387,70 @@ static int update(struct survey *survey, bool confirms, struct errmsg *msg)
     return rc == 0 ? seal(survey, msg) : rc;
 }
 
+/* Check that the keys in --dir outlast a reboot and the loss of any disk.
+ * Errors: -EXDEV */
+static int check_lasting(struct survey *survey, struct errmsg *msg)
+{
+    struct key_store *store = &survey->store;
+    const struct server_disks *disks = survey->disks;
+    bool lasts = true;
+
+    for (size_t i = 0; i < VAULT_CONFIRMED; i++) {
+        const char *path = host_mounts_canonical(
+            key_store_path(store, store->dir, key_store_names[i]),
+            &store->arena);
+        const char *const places[] = { path, survey->list[0]->path };
+        int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+        lasts &= (!is_in_memory(fd) || is_in_memory(survey->list[0]->lock)) &&
+                 host_container_check(places, 2, stderr, msg) == 0;
+        for (size_t j = 0; j < disks->n; j++) {
+            lasts &=
+                host_disks_check_apart(disks->list[j].path, path, msg) == 0;
+        }
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+    }
+    errmsg_set(msg,
+               "the former copies stay, because those in %s are on a data "
+               "disk, in memory or in the container",
+               store->dir);
+    return lasts ? 0 : -EXDEV;
+}
+
+/* Erase the keys in a place that the server has used without --dir. */
+static int vacate(struct survey *survey, const char *dir, struct errmsg *msg)
+{
+    int rc = check_lasting(survey, msg);
+
+    return rc == 0 ? key_links_erase(&survey->store, dir, true, msg) : rc;
+}
+
+static int vacate_disk(struct survey *survey,
+                       const struct server_disk *disk,
+                       struct errmsg *msg)
+{
+    struct key_store *store = &survey->store;
+    const struct server_disk own = {
+        .path = disk->path,
+        .node = disk->node,
+        .config = key_store_path(store, disk->path, SERVER_CONFIG),
+    };
+    const char *conf = key_store_path(store, own.config, SERVER_CONF);
+    char *address;
+    int rc;
+
+    if (server_files_is_missing(conf) || strcmp(own.config, store->dir) == 0) {
+        return 0;
+    }
+    rc = server_address_read(survey->disks, &own, &address, msg);
+    if (rc == 0) {
+        rc = vacate(survey, own.config, msg);
+    }
+    return rc == 0 ? key_links_retire(store, &own, msg) : rc;
+}
+
 /* The owner may have filled --dir with all that a `config` had. */
 static int update_dir(struct survey *survey, struct errmsg *msg)
 {
@@ -399,6 +466,15 @@ static int update_dir(struct survey *survey, struct errmsg *msg)
         if (rc == 0) {
             rc = key_links_move_renewed(store, survey->list[i], msg);
         }
+    }
+    /* First, because only its files show what the vaults have. */
+    if (rc == 0 && former.dir != NULL &&
+        key_links_is_file(
+            key_store_path(store, former.dir, KEY_STORE_RECOVERY))) {
+        rc = vacate(survey, former.dir, msg);
+    }
+    for (size_t i = 0; i < store->n && rc == 0; i++) {
+        rc = vacate_disk(survey, survey->list[i], msg);
     }
     arena_close(&former.arena);
     return rc;

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "cli/admin/s3_master.h"
 #include "cli/node_files.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
@@ -17,9 +16,6 @@
 #include "ctl/status/status_durability.h"
 
 #include "client/bulk/light_client.h"
-
-#define LEVEL_WAIT_MS  10000
-#define LEVEL_PAUSE_MS 1000
 
 /* The root directory belongs to root, so no other user could write to it. */
 static int take_root(const struct tree_call *call, struct errmsg *msg)
@@ -77,6 +73,10 @@ static int set_up_s3(struct task *task, struct errmsg *msg)
         disks, dir != NULL ? dir : disks->files, "adding-s3-user");
     int rc = s3_user_check_pair(&task->call, disks->options->pair, msg);
 
+    if (rc == -EBADMSG) { /* mounts need no S3 user */
+        (void)fprintf(stderr, "warning: %s\n", msg->text);
+        return 0;
+    }
     if (rc == -ENOKEY || access(marker, F_OK) == 0) {
         return add_s3_user(task, marker, msg);
     }
@@ -90,56 +90,6 @@ static int set_up_s3(struct task *task, struct errmsg *msg)
         return 0;
     }
     return rc;
-}
-
-/* The op has the secret in the clear, so it must not be sent needlessly.
- * Errors: -EALREADY the root has none, or an encrypted one; those of
- * light_client.h */
-static int store_master_again(const struct tree_call *call, struct errmsg *msg)
-{
-    struct light_client light = { .rpc = call->rpc,
-                                  .map = call->map,
-                                  .msg = msg };
-    struct op_queue queue = { 0 };
-    const Gabion__InodeInfo *root;
-    Gabion__InspectReply *reply;
-    int rc = s3_inspect(call, FILESYSTEM_ROOT, &reply, msg);
-
-    if (rc != 0) {
-        return rc;
-    }
-    root = reply->info[0];
-    if (root->annotation.len != sizeof(struct access_key_master) ||
-        root->is_annotation_cut) {
-        rc = -EALREADY;
-    } else {
-        rc = light_client_begin(&light, &queue);
-        if (rc == 0) {
-            rc = bulk_annotate(&queue, root, root->annotation, NULL, 0);
-        }
-        rc = light_client_end(&light, &queue, rc, "encrypt the secret of S3");
-    }
-    light_client_close(&light);
-    gabion__inspect_reply__free_unpacked(reply, NULL);
-    return rc;
-}
-
-/* Release 0.6.0 has stored the master secret of S3 in the clear. The nodes
- * encrypt it when it is stored again, once the feature level has risen. */
-static void seal_master(const struct tree_call *call)
-{
-    struct backoff backoff =
-        backoff_until(clock_mono_ms() + LEVEL_WAIT_MS, LEVEL_PAUSE_MS);
-    struct errmsg why = { "the secret of S3 stays in the clear on the disks "
-                          "until a start with all nodes" };
-    int rc;
-
-    do {
-        rc = store_master_again(call, &why);
-    } while (rc == 0 && backoff_wait(&backoff) == 0);
-    if (rc != -EALREADY) {
-        (void)fprintf(stderr, "warning: %s\n", why.text);
-    }
 }
 
 /* This can be repeated after a failure at any point. */
@@ -235,7 +185,6 @@ int task_finish(struct task *task, struct errmsg *msg)
         }
     }
     if (rc == 0) {
-        seal_master(&task->call);
         report_durability(task);
     }
     return rc;

@@ -17,6 +17,7 @@
 #include "ctl/server/server_successor.h"
 #include "ctl/server/server_task_finish.h"
 #include "ctl/server/server_task_mirror.h"
+#include "ctl/server/server_task_seal.h"
 #include "ctl/status/change_check.h"
 #include "ctl/status/status_disks.h"
 
@@ -431,6 +432,7 @@ static int run_on_cluster(struct server_disks *disks,
         [TASK_MIRROR] = { task_can_mirror, task_make_mirror },
         [TASK_COMPLETE_MIRROR] = { task_can_mirror, task_complete_mirror },
         [TASK_AWAIT_HEALTH] = { task_has_map, await_health },
+        [TASK_SEAL_MASTER] = { task_has_map, task_seal_master },
     };
     struct task task = { .disks = disks, .shared = shared };
     struct errmsg *msg = &shared->msg;

@@ -38,6 +38,7 @@ enum server_task_kind {
     /* These can take days. */
     TASK_COMPLETE_MIRROR,
     TASK_AWAIT_HEALTH,
+    TASK_SEAL_MASTER,
 };
 
 /* It has no pointers, so that it can be in shared memory. */

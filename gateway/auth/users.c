@@ -12,6 +12,7 @@
 #include "cluster/map/cluster_s3.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
+#include "common/crypto/sealed_master.h"
 #include "common/text/path.h"
 #include "common/thread/lock_guard.h"
 #include "common/timespec.h"
@@ -237,7 +238,8 @@ const struct user *users_find_uid(struct s3_request *request, uint32_t uid)
 
 /* --------------------------------------------------------------------- keys */
 
-/* Errors: those of fs_whole_stat(); -ENOKEY */
+/* Errors: those of fs_whole_stat(); -ENOKEY; -EKEYREJECTED the nodes cannot
+ * decrypt it */
 static int get_master(struct users *users, struct access_key_master *ret_master)
 {
     struct fs_info root;
@@ -253,7 +255,7 @@ static int get_master(struct users *users, struct access_key_master *ret_master)
     }
     rc = fs_whole_stat(users->client, FILESYSTEM_ROOT, &root);
     if (rc == 0 && root.annotation.size != sizeof *ret_master) {
-        rc = -ENOKEY;
+        rc = root.annotation.size == 0 ? -ENOKEY : -EKEYREJECTED;
     }
     if (rc == 0) {
         memcpy(ret_master, root.annotation.data, sizeof *ret_master);
@@ -266,10 +268,19 @@ static int get_master(struct users *users, struct access_key_master *ret_master)
     return rc;
 }
 
+/* For the results of get_master(). */
+static enum s3_error fail_master(struct s3_request *request, int rc)
+{
+    return rc == -EKEYREJECTED
+               ? s3_fail(request, S3_INTERNAL_ERROR,
+                         "No key can be verified: " SEALED_MASTER_ADVICE ".")
+               : s3_fail_errno(request, rc);
+}
+
 enum s3_error users_get_master(struct s3_request *request,
                                struct access_key_master *ret_master)
 {
-    return s3_fail_errno(request, get_master(request->users, ret_master));
+    return fail_master(request, get_master(request->users, ret_master));
 }
 
 static const char *copy_policy(struct arena *arena, const char *policy)
@@ -395,7 +406,7 @@ static enum s3_error find_lasting(struct s3_request *request,
         rc = rc != 0 ? rc : cluster_s3_key_secret(&master, &key, ret_secret);
         explicit_bzero(&master, sizeof master);
         *ret_user = new_caller(request->arena, map, client, &key);
-        error = s3_fail_errno(request, rc);
+        error = fail_master(request, rc);
     } else {
         error = s3_refuse(request, "unknown-key", S3_INVALID_ACCESS_KEY_ID);
     }
@@ -437,7 +448,7 @@ static enum s3_error find_temporary(struct s3_request *request,
     if (rc != 0) {
         return rc == -EBADMSG
                    ? s3_refuse(request, "invalid-token", S3_INVALID_TOKEN)
-                   : s3_fail_errno(request, rc);
+                   : fail_master(request, rc);
     }
     if (session->expires_s <= request->time_ns / NS_PER_S) {
         return s3_refuse(request, "expired-session", S3_EXPIRED_TOKEN);

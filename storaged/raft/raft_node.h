@@ -26,6 +26,7 @@
 
 #include "common/err.h"
 #include "proto/raft.pb-c.h"
+#include "storaged/raft/log/raft_purge.h"
 #include "storaged/raft/log/raft_types.h"
 #include "storaged/raft/raft_group.h"
 
@@ -244,6 +245,13 @@ MUST_CHECK int raft_node_call(struct raft_node *node,
                               uint32_t group,
                               raft_node_function *function,
                               void *context);
+
+/* Purge the node's log, unless that is done. All its writes wait meanwhile.
+ * Must not be called on the raft thread. After a crash or an error the call can
+ * be repeated. Errors: -EAGAIN the log still has the entries; -ENOSPC, -EIO,
+ * -EBADMSG, -ENOMEM */
+MUST_CHECK int raft_node_purge(struct raft_node *node,
+                               const struct raft_purge *purge);
 
 /* Return the latency metrics of writing and syncing the log; borrowed. */
 struct metric_calls;

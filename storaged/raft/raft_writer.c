@@ -261,6 +261,21 @@ static int64_t shrink_log(struct raft_node *node)
     return can_shrink ? SHRINK_PAUSE_MS : WORKER_NO_TIMER;
 }
 
+int raft_node_purge(struct raft_node *node, const struct raft_purge *purge)
+{
+    int rc = -EIO;
+
+    (void)pthread_mutex_lock(&node->log_lock);
+    if (node->log != NULL && !raft_log_has_failed(node->log)) {
+        rc = raft_log_purge(node->log, purge);
+        if (raft_log_has_failed(node->log)) {
+            node_notify_log_failed(node);
+        }
+    }
+    (void)pthread_mutex_unlock(&node->log_lock);
+    return rc;
+}
+
 /* Returns the delay until the next flush, as a worker_step does. */
 static int64_t flush_log(struct raft_node *node)
 {

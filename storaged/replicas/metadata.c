@@ -365,6 +365,24 @@ int metadata_start(struct metadata *metadata, struct rpc_server *server)
 
 /* --------------------------------------------------------------- life cycle */
 
+/* Release 0.6.0 has logged the secret of S3, also on nodes that have since lost
+ * their replica of shard 0. */
+static void purge_former_entries(const struct metadata *metadata,
+                                 struct raft_node *raft)
+{
+    const struct data_keys *keys = metadata->config.keys;
+    const struct raft_purge purge = { .number = RAFT_PURGE_FIRST };
+    int rc = keys != NULL && data_keys_are_sealing(keys)
+                 ? raft_node_purge(raft, &purge)
+                 : 0;
+
+    if (rc != 0) {
+        log_warn("cannot purge the Raft log, the next start retries "
+                 "error=\"%s\"",
+                 err_text(rc));
+    }
+}
+
 static int raft_open(struct metadata *metadata, struct errmsg *msg)
 {
     struct raft_node_config config = {
@@ -388,6 +406,7 @@ static int raft_open(struct metadata *metadata, struct errmsg *msg)
         free(path);
     }
     if (rc == 0) {
+        purge_former_entries(metadata, raft);
         __atomic_store_n(&metadata->raft, raft, __ATOMIC_RELEASE);
         metadata->host = (struct shard_host){ raft,
                                               metadata->reads,

@@ -1,12 +1,9 @@
 #include "storaged/sql/free_pages.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <string.h>
-#include <sys/statvfs.h>
 
 #include "common/clock.h"
-#include "common/log.h"
+#include "storaged/sql/sql_rebuild.h"
 
 #define SLACK_MIN (UINT64_C(256) << 10)
 
@@ -73,58 +70,6 @@ static int move_pages(struct meta_sql *sql)
     return rc;
 }
 
-/* VACUUM writes the content to a temporary file and then to the log. As much
- * again is left for the node's other work. */
-static bool has_room(const char *path, uint64_t content_size)
-{
-    struct statvfs space;
-
-    return statvfs(path, &space) == 0 &&
-           (uint64_t)space.f_bavail * space.f_frsize / 3 > content_size;
-}
-
-/* Whether the directory of SQLite's temporary files exists and has room. */
-static bool has_temporary_room(sqlite3 *handle, uint64_t content_size)
-{
-    char *name = NULL;
-    int code = sqlite3_file_control(handle, "main", SQLITE_FCNTL_TEMPFILENAME,
-                                    (void *)&name);
-    char *slash = code == SQLITE_OK && name != NULL ? strrchr(name, '/') : NULL;
-    bool has = false;
-
-    if (slash != NULL) {
-        slash[1] = '\0';
-        has = has_room(name, content_size);
-    }
-    sqlite3_free(name);
-    return has;
-}
-
-static int rebuild(struct meta_sql *sql, uint64_t content_size)
-{
-    const char *path = sqlite3_db_filename(sql->handle, "main");
-    bool is_small = content_size <= FREE_PAGES_SMALL;
-    int rc;
-
-    if (!has_room(path, content_size) ||
-        (!is_small && !has_temporary_room(sql->handle, content_size))) {
-        return -ENOSPC;
-    }
-    if (!is_small) {
-        log_info("rebuilding a database to return its free pages file=%s "
-                 "content_mib=%" PRIu64,
-                 path, content_size >> 20);
-    }
-    rc = meta_sql_exec(sql, is_small ? "PRAGMA temp_store=MEMORY"
-                                     : "PRAGMA temp_store=FILE");
-    if (rc == 0) {
-        rc = meta_sql_exec(sql, "PRAGMA auto_vacuum=INCREMENTAL; VACUUM");
-    }
-    (void)sqlite3_exec(sql->handle, "PRAGMA temp_store=MEMORY", NULL, NULL,
-                       NULL);
-    return rc;
-}
-
 /* Moving a page searches the list of free pages, so moving all of them takes
  * quadratic time. The rest of a mostly free file is rebuilt instead, which also
  * fills partly empty pages. */
@@ -161,8 +106,7 @@ int free_pages_release(struct meta_sql *sql,
         return rc;
     }
     *ret_result = FREE_PAGES_DEFERRED;
-    rc = should_rebuild(&usage, policy) ? rebuild(sql, usage.content_size)
-                                        : -ENOSPC;
+    rc = should_rebuild(&usage, policy) ? sql_rebuild(sql) : -ENOSPC;
     if (rc == -ENOSPC && usage.is_incremental) {
         rc = move_pages(sql);
     }

@@ -14,6 +14,7 @@ storaged_sources += files(
   'page_watch.c',
   'redo_log.c',
   'schema_check.c',
+  'sql_rebuild.c',
   'sql_self_check.c',
   'wal_vfs.c',
 )

@@ -258,6 +258,31 @@ int redo_log_commit(struct redo_log *log)
     return 0;
 }
 
+int redo_log_erase(const char *path)
+{
+    char name[PATH_MAX];
+    void *zeros;
+    int rc = name_of(path, name);
+    int fd;
+
+    if (rc != 0) {
+        return rc;
+    }
+    fd = open(name, O_WRONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return errno == ENOENT ? 0 : -errno;
+    }
+    zeros = calloc(1, REDO_LOG_SIZE);
+    rc = zeros != NULL ? fd_pwrite_all(fd, zeros, REDO_LOG_SIZE, 0) : -ENOMEM;
+    if (rc == 0 && fdatasync(fd) != 0) {
+        rc = -errno;
+    }
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    (void)close(fd);
+    free(zeros);
+    return rc;
+}
+
 /* ---------------------------------------------------------------- replaying */
 
 /* The file as it has been read. */

@@ -60,6 +60,11 @@ bool redo_log_add(struct redo_log *log, const void *data, size_t size);
  * be. Errors: -EIO, -ENOSPC */
 MUST_CHECK int redo_log_commit(struct redo_log *log);
 
+/* Overwrite the log with zeros, if it exists. No record may have the database's
+ * salt. Errors: -ENOMEM, -ENAMETOOLONG; those of open(2), write(2) and fsync(2)
+ */
+MUST_CHECK int redo_log_erase(const char *path);
+
 /* `data` is borrowed. An error ends the replay. */
 typedef int redo_record_cb(void *context, const uint8_t *data, size_t size);
 

@@ -162,14 +162,56 @@ static int wal_read(sqlite3_file *file, void *to, int n, sqlite3_int64 offset)
                : wal->shim.disk->pMethods->xRead(wal->shim.disk, to, n, offset);
 }
 
+/* Write zeros, which never form a valid frame, from `start` up to `end` or a
+ * little further. */
+static int write_zeros(const struct wal_file *wal,
+                       sqlite3_int64 start,
+                       sqlite3_int64 end)
+{
+    sqlite3_file *disk = wal->shim.disk;
+    int code = SQLITE_OK;
+
+    memset(wal->bytes, 0, COLLECT_MAX);
+    for (; code == SQLITE_OK && start < end; start += (int)COLLECT_MAX) {
+        code =
+            disk->pMethods->xWrite(disk, wal->bytes, (int)COLLECT_MAX, start);
+    }
+    return code;
+}
+
+/* Empty a log without giving up its space. The header goes first: if a crash
+ * left only the first frames, they would undo the later ones. */
+static int erase(const struct wal_file *wal)
+{
+    sqlite3_file *disk = wal->shim.disk;
+    sqlite3_int64 size = 0;
+    int code = disk->pMethods->xFileSize(disk, &size);
+
+    memset(wal->bytes, 0, FILE_PAGE);
+    if (code == SQLITE_OK) {
+        code = disk->pMethods->xWrite(disk, wal->bytes, FILE_PAGE, 0);
+    }
+    if (code == SQLITE_OK) {
+        code = disk->pMethods->xSync(disk, SQLITE_SYNC_NORMAL);
+    }
+    if (code == SQLITE_OK) {
+        code = write_zeros(wal, 0, size);
+    }
+    return code == SQLITE_OK ? disk->pMethods->xSync(disk, SQLITE_SYNC_NORMAL)
+                             : code;
+}
+
 static int wal_truncate(sqlite3_file *file, sqlite3_int64 size)
 {
     struct wal_file *wal = wal_file(file);
     int code = write_collected(wal);
 
     wal->size = wal->n_written = 0;
-    return code != SQLITE_OK
-               ? code
+    if (code != SQLITE_OK) {
+        return code;
+    }
+    return size == 0 && wal->is_durable
+               ? erase(wal)
                : wal->shim.disk->pMethods->xTruncate(wal->shim.disk, size);
 }
 
@@ -218,18 +260,14 @@ static int sync_and_forget(const char *path)
     return code;
 }
 
-/* Preallocate the log with zeros, which never form a valid frame. A failure
- * only makes syncs slower. */
+/* Preallocate the log. A failure only makes syncs slower. */
 static void lengthen(const struct wal_file *wal)
 {
     sqlite3_file *disk = wal->shim.disk;
     sqlite3_int64 size = 0;
-    int code = disk->pMethods->xFileSize(disk, &size);
 
-    memset(wal->bytes, 0, COLLECT_MAX);
-    while (code == SQLITE_OK && size < (sqlite3_int64)WAL_VFS_SIZE) {
-        code = disk->pMethods->xWrite(disk, wal->bytes, (int)COLLECT_MAX, size);
-        size += (sqlite3_int64)COLLECT_MAX;
+    if (disk->pMethods->xFileSize(disk, &size) == SQLITE_OK) {
+        (void)write_zeros(wal, size, WAL_VFS_SIZE);
     }
     (void)disk->pMethods->xSync(disk, SQLITE_SYNC_NORMAL);
 }

@@ -11,7 +11,6 @@
 
 #include "cluster/map/cluster_keys.h"
 #include "common/clock.h"
-#include "common/crypto/digest.h"
 #include "common/crypto/key_file.h"
 #include "common/feature.h"
 #include "common/log.h"
@@ -129,14 +128,36 @@ int data_keys_find(struct data_keys *keys,
     return rc;
 }
 
+/* Errors: -EKEYREJECTED */
+static int check_unexposed(const struct data_keys *keys, struct errmsg *msg)
+{
+    char marker[PATH_MAX];
+
+    if (keys->path == NULL) {
+        return 0;
+    }
+    (void)snprintf(marker, sizeof marker, "%s" KEY_FILE_EXPOSED, keys->path);
+    if (access(marker, F_OK) != 0) {
+        return 0;
+    }
+    errmsg_set(msg, "the server's disks have its keys, so encryption would "
+                    "protect nothing: save what 'gabion keys show' prints, "
+                    "and run 'gabion keys confirm'");
+    return -EKEYREJECTED;
+}
+
 int data_keys_confirm(const struct data_keys *keys,
                       uint32_t number,
                       uint64_t check,
                       struct errmsg *msg)
 {
     struct key_file file;
-    int rc = read_file(keys, &file, msg);
+    int rc;
 
+    if (number == 0) {
+        return check_unexposed(keys, msg);
+    }
+    rc = read_file(keys, &file, msg);
     if (rc == 0) {
         rc = check_key(keys, &file, number, check, msg);
         key_file_clear(&file);
@@ -154,29 +175,9 @@ bool data_keys_are_sealing(const struct data_keys *keys)
     return keys->is_sealing;
 }
 
-int data_keys_find_sealing(const struct data_keys *keys,
-                           uint32_t *number,
-                           struct cipher_key *ret_key,
-                           struct errmsg *msg)
+const char *data_keys_path(const struct data_keys *keys)
 {
-    static const char label[] = "gabion sealed secrets";
-    struct key_file file;
-    int rc = read_file(keys, &file, msg);
-
-    if (rc != 0) {
-        return rc;
-    }
-    for (uint32_t i = 1; *number == 0 && i <= KEY_NUMBER_MAX; i++) {
-        *number = file.is_present[i] ? i : 0;
-    }
-    if (*number > KEY_NUMBER_MAX || !file.is_present[*number]) {
-        rc = check_key(keys, &file, *number, 0, msg);
-    } else {
-        rc = digest_hmac(DIGEST_SHA256, &file.keys[*number], CIPHER_KEY_SIZE,
-                         label, sizeof label, ret_key->bytes);
-    }
-    key_file_clear(&file);
-    return rc;
+    return keys->path;
 }
 
 void data_keys_list(const struct data_keys *keys,
@@ -267,14 +268,6 @@ static int admit(const struct data_keys *keys,
     return rc == 0 ? cluster_keys_append(map, &key) : rc;
 }
 
-static bool is_exposed(const struct data_keys *keys)
-{
-    char marker[PATH_MAX];
-
-    (void)snprintf(marker, sizeof marker, "%s" KEY_FILE_EXPOSED, keys->path);
-    return access(marker, F_OK) == 0;
-}
-
 int data_keys_activate(struct data_keys *keys,
                        Gabion__ClusterMap *map,
                        uint32_t *ret_number,
@@ -286,16 +279,12 @@ int data_keys_activate(struct data_keys *keys,
     if (rc != 0) {
         return rc;
     }
-    if (is_exposed(keys)) {
-        errmsg_set(msg, "the server's disks have its keys, so encryption would "
-                        "protect nothing: save what 'gabion keys show' prints, "
-                        "and run 'gabion keys confirm'");
-        rc = -EKEYREJECTED;
-    } else if (file.newest == 0) {
+    rc = check_unexposed(keys, msg);
+    if (rc == 0 && file.newest == 0) {
         errmsg_set(msg, "node %" PRIu32 ": there is no key in %s", keys->node,
                    keys->path);
         rc = -ENOKEY;
-    } else {
+    } else if (rc == 0) {
         *ret_number = file.newest;
         rc = admit(keys, &file, map, msg);
     }

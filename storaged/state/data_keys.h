@@ -40,7 +40,9 @@ MUST_CHECK int data_keys_find(struct data_keys *keys,
                               struct errmsg *msg);
 
 /* Check that the node's file has the key with this number and check value,
- * whether or not the cluster map lists it. Errors: -ENOKEY; -ENOMEM */
+ * whether or not the cluster map lists it. For number 0, check instead that the
+ * file is not exposed (KEY_FILE_EXPOSED).
+ * Errors: -ENOKEY; -EKEYREJECTED it is exposed; -ENOMEM */
 MUST_CHECK int data_keys_confirm(const struct data_keys *keys,
                                  uint32_t number,
                                  uint64_t check,
@@ -51,13 +53,8 @@ MUST_CHECK int data_keys_confirm(const struct data_keys *keys,
 void data_keys_begin_sealing(struct data_keys *keys);
 bool data_keys_are_sealing(const struct data_keys *keys);
 
-/* Derive the key for such secrets from the file's key `*number`, whether or not
- * the map lists it. If that is 0, it is set to the file's lowest one.
- * Errors: -ENOKEY; -ENOMEM */
-MUST_CHECK int data_keys_find_sealing(const struct data_keys *keys,
-                                      uint32_t *number,
-                                      struct cipher_key *ret_key,
-                                      struct errmsg *msg);
+/* The node's key file, borrowed; NULL: it has none. */
+const char *data_keys_path(const struct data_keys *keys);
 
 /* Store in `ret_has`, for each key of `map`, whether the node's file has it. */
 void data_keys_list(const struct data_keys *keys,

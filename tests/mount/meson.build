@@ -85,7 +85,7 @@ mount_tests = {
   },
   'server': {
     'mount': {'server': 25, 'server_first_start': 15, 'server_keys': 25, 'server_move': 25},
-    'extended': {'nines': 25, 'server_disks': 90},
+    'extended': {'nines': 25, 'server_former_keys': 50, 'server_disks': 90},
     'long': {'server_changes': 50, 'server_pair': 50},
   },
   'snapshots': {

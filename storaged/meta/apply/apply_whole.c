@@ -11,6 +11,7 @@
 #include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/apply/whole_steps.h"
 #include "storaged/meta/db/meta_extra.h"
+#include "storaged/meta/db/meta_purge.h"
 #include "storaged/meta/db/meta_retention.h"
 
 int apply_create_draft(struct apply *apply, const Gabion__CreateDraft *op)
@@ -87,6 +88,11 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
     struct meta_inode inode;
     int rc = apply_get_inode(apply, op->ino, &inode);
 
+    if (rc == 0 && meta_purge_is_sealing(op) &&
+        meta_db_feature_level(apply->db) >= FEATURE_LEVEL_DORMANCY) {
+        rc = meta_purge_seal(apply->db, op);
+        return rc != 0 ? rc : apply_add_attr(apply, &inode);
+    }
     /* A file from O_TMPFILE gets its xattrs before its name. */
     if (rc == 0 && inode.nlink == 0) {
         rc = inode.parent != 0 ? name_edit_check_draft(apply, &inode) : -ENOENT;

@@ -8,6 +8,7 @@
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_purge.h"
 
 static bool is_encrypted(const Gabion__ObjectInfo *object)
 {
@@ -158,6 +159,14 @@ static uint32_t level_of_set_attr(const Gabion__SetAttr *op)
                ? FEATURE_LEVEL_FULL_USAGE
                : whole_files_if((op->valid & SET_ATTR_POLICY) != 0 &&
                                 policy_is_compressed(op->policy));
+}
+
+static uint32_t level_of_annotate(const Gabion__Annotate *op)
+{
+    if (meta_purge_is_sealing(op)) {
+        return FEATURE_LEVEL_DORMANCY;
+    }
+    return op->keeps_ctime ? FEATURE_LEVEL_CLASSES : FEATURE_LEVEL_WHOLE_FILES;
 }
 
 static uint32_t level_of_retention(const Gabion__SetRetention *op)

@@ -15,6 +15,7 @@ storaged_sources += files(
   'meta_migrate.c',
   'meta_object.c',
   'meta_prealloc.c',
+  'meta_purge.c',
   'meta_range_lease.c',
   'meta_receipt.c',
   'meta_restore.c',

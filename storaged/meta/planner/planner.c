@@ -12,6 +12,7 @@
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/rpc/rpc_message.h"
+#include "common/rpc_address.h"
 #include "common/sorted.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
@@ -24,6 +25,9 @@
 
 #define TRIES   4u   /* on concurrent map changes */
 #define POLL_MS 1000 /* between checks for unresponsive nodes */
+
+/* The hosts that are asked before encryption is set. */
+#define EXPOSURE_HOSTS_MAX 8u
 
 /* A map must fit into a reply. */
 #define MAP_SIZE_MAX (RPC_MESSAGE_SIZE_MAX - (256u << 10))
@@ -176,6 +180,49 @@ static int check_spread(const struct planner *planner,
     return -ENOKEY;
 }
 
+static bool has_host(const uint64_t *hosts, size_t n, uint64_t host)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (hosts[i] == host) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Only the nodes of `gabion server` know whether its disks have the keys. It
+ * has created its cluster, so it is among the hosts with the lowest nodes.
+ * Errors: -EKEYREJECTED */
+static int check_unexposed(const struct planner *planner,
+                           const Gabion__ClusterMap *map,
+                           struct errmsg *msg)
+{
+    uint64_t hosts[EXPOSURE_HOSTS_MAX];
+    size_t n = 0;
+
+    for (size_t i = 0; i < map->n_node && n < EXPOSURE_HOSTS_MAX; i++) {
+        const Gabion__Node *node = map->node[i];
+        uint64_t host = rpc_address_host_key(node->address);
+        struct errmsg why = { "" };
+        int rc = 0;
+
+        if (has_host(hosts, n, host) || node->dead ||
+            !planner_nodes_is_up(planner, node->id)) {
+            continue;
+        }
+        if (node->id != planner->job.host->node) {
+            rc = key_client_check_unexposed(planner->job.host->rpc, node->id,
+                                            node->address, map->id, &why);
+        }
+        if (rc == -EKEYREJECTED) {
+            errmsg_set(msg, "%s", why.text);
+            return rc;
+        }
+        hosts[n++] = host;
+    }
+    return 0;
+}
+
 /* planner_edit; the context is a struct admission. */
 static int edit_admit(struct planner *planner,
                       Gabion__ClusterMap *map,
@@ -191,8 +238,11 @@ static int edit_admit(struct planner *planner,
         !policy_is_encrypted(admission->policy)) {
         return placed;
     }
-    keyed =
-        data_keys_activate(planner->job.host->keys, map, admission->key, msg);
+    keyed = check_unexposed(planner, map, msg);
+    if (keyed == 0) {
+        keyed = data_keys_activate(planner->job.host->keys, map, admission->key,
+                                   msg);
+    }
     if (keyed == 0) {
         keyed = check_spread(planner, map, cluster_keys_newest(map), msg);
     }

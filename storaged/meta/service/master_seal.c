@@ -5,26 +5,10 @@
 #include <string.h>
 
 #include "cluster/meta/ino.h"
-#include "common/crypto/access_key.h"
-#include "common/crypto/aead.h"
+#include "common/crypto/sealed_master.h"
 #include "common/log.h"
 
 #define LOG_PERIOD_MS 60000
-
-/* As it is stored. Its size differs from that of a plain secret. */
-struct sealed_master {
-    struct access_key_master master;
-    struct aead_seal seal;
-    uint8_t number[2]; /* of the data key, big-endian */
-};
-
-static_assert(sizeof(struct sealed_master) == 62);
-
-static struct aead_message message_of(struct sealed_master *sealed)
-{
-    return (struct aead_message){ sealed->number, sizeof sealed->number,
-                                  sealed->master.bytes, sizeof sealed->master };
-}
 
 static void log_failure(const char *verb, int rc, const struct errmsg *why)
 {
@@ -40,19 +24,14 @@ static void log_failure(const char *verb, int rc, const struct errmsg *why)
 static void seal(const struct data_keys *keys, ProtobufCBinaryData *annotation)
 {
     struct sealed_master *sealed = malloc(sizeof *sealed);
+    struct access_key_master master;
     struct errmsg why = { "" };
-    struct cipher_key key;
-    uint32_t number = 0;
-    int rc = sealed != NULL ? data_keys_find_sealing(keys, &number, &key, &why)
-                            : -ENOMEM;
+    int rc;
 
-    if (rc == 0) {
-        *sealed = (struct sealed_master){ .number = { (uint8_t)(number >> 8),
-                                                      (uint8_t)number } };
-        memcpy(&sealed->master, annotation->data, sizeof sealed->master);
-        rc = aead_encrypt(&key, message_of(sealed), &sealed->seal);
-        cipher_key_wipe(&key);
-    }
+    memcpy(&master, annotation->data, sizeof master);
+    rc = sealed != NULL
+             ? sealed_master_make(data_keys_path(keys), &master, sealed, &why)
+             : -ENOMEM;
     if (rc != 0) {
         log_failure("encrypt", rc, &why);
         free(sealed);
@@ -71,7 +50,8 @@ void master_seal_ops(const struct data_keys *keys,
         if (op->body_case == GABION__OP__BODY_ANNOTATE &&
             op->annotate->ino == FILESYSTEM_ROOT &&
             op->annotate->annotation.len == sizeof(struct access_key_master) &&
-            keys != NULL && data_keys_are_sealing(keys)) {
+            keys != NULL && data_keys_are_sealing(keys) &&
+            data_keys_path(keys) != NULL) {
             seal(keys, &op->annotate->annotation);
         }
     }
@@ -80,10 +60,8 @@ void master_seal_ops(const struct data_keys *keys,
 static void open_info(const struct data_keys *keys, Gabion__InodeInfo *info)
 {
     struct sealed_master sealed;
-    struct errmsg why = { "" };
-    struct cipher_key key;
-    uint32_t number;
-    int rc;
+    struct errmsg why = { "the node has no key file" };
+    int rc = -ENOKEY;
 
     if (keys == NULL || info->attr == NULL ||
         info->attr->ino != FILESYSTEM_ROOT ||
@@ -91,14 +69,9 @@ static void open_info(const struct data_keys *keys, Gabion__InodeInfo *info)
         return;
     }
     memcpy(&sealed, info->annotation.data, sizeof sealed);
-    number = (uint32_t)(sealed.number[0] << 8 | sealed.number[1]);
-    rc = data_keys_find_sealing(keys, &number, &key, &why);
-    if (rc == 0) {
-        rc = aead_decrypt(&key, message_of(&sealed), sealed.seal);
-        cipher_key_wipe(&key);
-    }
-    if (rc == -EBADMSG) {
-        errmsg_set(&why, "it needs the former data.key");
+    if (data_keys_path(keys) != NULL) {
+        rc = sealed_master_open(data_keys_path(keys), sealed, &sealed.master,
+                                &why);
     }
     if (rc != 0) {
         log_failure("decrypt", rc, &why);

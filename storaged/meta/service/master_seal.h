@@ -1,7 +1,8 @@
 /* The root's annotation is the master secret of S3, from which the keys of all
  * users follow. The nodes of `gabion server` keep it off their disks: the
  * leader encrypts it before it logs the op, and decrypts it in its replies. So
- * neither the state machine nor a gateway knows of that.
+ * a gateway does not know of that. A secret that is stored in the clear already
+ * is replaced by the server (ctl/server/server_task_seal.h).
  *
  * `keys` may be NULL. Failures are logged, and leave the message as it is. */
 #pragma once

@@ -5,6 +5,7 @@ storaged_sources += files(
   'shard.c',
   'shard_apply.c',
   'shard_job.c',
+  'shard_purge.c',
   'shard_repair.c',
   'shard_request.c',
   'shard_shrink.c',

@@ -470,6 +470,18 @@ void shard_apply(struct pool_task *task)
     shard_propose(shard);
 }
 
+void shard_suspend(struct shard *shard)
+{
+    atomic_store(&shard->is_suspended, true);
+    pool_task_cancel(&shard->apply_task);
+}
+
+void shard_resume(struct shard *shard)
+{
+    atomic_store(&shard->is_suspended, false);
+    pool_task_post(&shard->apply_task);
+}
+
 static bool has_deferred_commit(struct shard *shard)
 {
     const struct meta_db *db = shard_hold(shard);

@@ -1,8 +1,8 @@
 /* Declarations shared by shard.c (lifecycle and the Raft group's callbacks),
  * shard_request.c (requests in flight), shard_apply.c (entries and reads),
  * shard_store.c (the database: holders, checkpoints, snapshots, copies),
- * shard_shrink.c (returning disk space) and shard_repair.c (replacing a damaged
- * database). */
+ * shard_shrink.c (returning disk space), shard_purge.c (removing the remains of
+ * a secret) and shard_repair.c (replacing a damaged database). */
 #pragma once
 
 #include <pthread.h>
@@ -103,6 +103,12 @@ struct shard {
         uint32_t node;  /* node to fetch from */
     } install;          /* guarded by lock */
 
+    struct {
+        struct raft_purge log; /* the latest one that was found to be due */
+        bool is_log_done;
+        int64_t next_ms; /* no step is taken before */
+    } purge;             /* checkpoint_task only */
+
     _Atomic uint64_t slot_requests[METADATA_SLOTS];
 
     struct page_watch *watch; /* owned: of the database */
@@ -156,6 +162,11 @@ void shard_drop_queues(struct shard *shard);
  * more, and have the replica taken out of service. */
 void shard_fail(struct shard *shard, const char *why);
 
+/* Keep apply_task off the database during a long write of checkpoint_task. It
+ * would otherwise wait on a thread that also serves other shards. */
+void shard_suspend(struct shard *shard);
+void shard_resume(struct shard *shard);
+
 /* ---- shard_store.c ---- */
 
 /* Open the database, creating it if it does not exist. Errors: those of
@@ -188,6 +199,12 @@ void shard_note_quiet(void *context, uint64_t trim_index);
 MUST_CHECK int shard_shrink(struct shard *shard,
                             struct meta_db *db,
                             uint64_t *ret_trim_index);
+
+/* ---- shard_purge.c ---- */
+
+/* In checkpoint_task, with no hold on the database: take a step of a purge
+ * (meta_purge.h), if one is due. A failure is logged, and retried. */
+void shard_purge(struct shard *shard);
 
 /* ---- shard_repair.c ---- */
 

@@ -68,9 +68,7 @@ void shard_note_quiet(void *context, uint64_t trim_index)
     }
 }
 
-/* Applying is suspended meanwhile. It would otherwise wait for the database on
- * a thread that also serves other shards. Clients wait for a leader, so it does
- * no long rebuild. */
+/* Clients wait for a leader, so it does no long rebuild. */
 static enum free_pages_result release_pages(struct shard *shard,
                                             struct meta_db *db,
                                             bool leads)
@@ -81,11 +79,9 @@ static enum free_pages_result release_pages(struct shard *shard,
     enum free_pages_result result;
     int rc;
 
-    atomic_store(&shard->is_suspended, true);
-    pool_task_cancel(&shard->apply_task);
+    shard_suspend(shard);
     rc = meta_db_release_pages(db, &policy, &result);
-    atomic_store(&shard->is_suspended, false);
-    pool_task_post(&shard->apply_task);
+    shard_resume(shard);
     if (rc != 0) { /* nothing has changed; retry after the next entry */
         log_warn("cannot return free pages to the disk shard=%" PRIu32
                  " error=\"%s\"",

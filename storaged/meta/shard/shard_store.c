@@ -263,6 +263,9 @@ void shard_checkpoint(struct pool_task *task)
     } else if (trim_index > 0) {
         offer_snapshot(shard, trim_log, trim_index);
     }
+    if (rc == 0) {
+        shard_purge(shard);
+    }
 }
 
 /* --------------------------------------------------------------- installing */

@@ -85,9 +85,10 @@ int64_t log_row_checksum(const int64_t values[],
 int raft_log_create(const char *path, uint64_t cluster, struct errmsg *msg)
 {
     char *sql = sqlite3_mprintf(
-        "PRAGMA application_id=%d; %s"
+        "PRAGMA application_id=%d; PRAGMA user_version=%u; %s"
         "INSERT INTO meta VALUES ('format', %d), ('cluster', %lld)",
-        LOG_APPLICATION_ID, schema, LOG_FORMAT_BASE, (long long)cluster);
+        LOG_APPLICATION_ID, RAFT_PURGE_FIRST, schema, LOG_FORMAT_BASE,
+        (long long)cluster);
     int rc;
 
     if (sql == NULL) {

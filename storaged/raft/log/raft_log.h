@@ -20,6 +20,7 @@
  * Never open its file by other means: that would drop its POSIX locks. */
 #pragma once
 
+#include "storaged/raft/log/raft_purge.h"
 #include "storaged/raft/log/raft_types.h"
 
 struct raft_log;
@@ -136,3 +137,7 @@ bool raft_log_can_shrink(const struct raft_log *log);
 /* Take one short step of returning the space of dropped entries to the
  * filesystem. Must not be called during a turn. */
 MUST_CHECK int raft_log_shrink(struct raft_log *log);
+
+/* See raft_node_purge(). Must not be called during a turn. */
+MUST_CHECK int raft_log_purge(struct raft_log *log,
+                              const struct raft_purge *purge);

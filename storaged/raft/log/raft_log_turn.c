@@ -43,6 +43,7 @@
 #include "storaged/sql/free_pages.h"
 #include "storaged/sql/page_format.h"
 #include "storaged/sql/page_scrub.h"
+#include "storaged/sql/sql_rebuild.h"
 #include "storaged/sql/wal_vfs.h"
 
 /* The checkpoint threshold, in frames. It leaves room for the transaction of a
@@ -308,10 +309,10 @@ int log_replay(struct raft_log *log)
 
 /* --------------------------------------------------- checkpoints, shrinking */
 
-static int checkpoint(struct raft_log *log)
+static int checkpoint(struct raft_log *log, int mode)
 {
-    int code = sqlite3_wal_checkpoint_v2(log->sql.handle, NULL,
-                                         SQLITE_CHECKPOINT_PASSIVE, NULL, NULL);
+    int code =
+        sqlite3_wal_checkpoint_v2(log->sql.handle, NULL, mode, NULL, NULL);
 
     assert(!log->in_transaction);
     if (code != SQLITE_OK) {
@@ -337,7 +338,9 @@ int raft_log_checkpoint(struct raft_log *log)
     if (log->failed) {
         return -EIO;
     }
-    return log->in_transaction || !is_due ? 0 : log_fail(log, checkpoint(log));
+    return log->in_transaction || !is_due
+               ? 0
+               : log_fail(log, checkpoint(log, SQLITE_CHECKPOINT_PASSIVE));
 }
 
 bool raft_log_can_shrink(const struct raft_log *log)
@@ -364,6 +367,58 @@ int raft_log_shrink(struct raft_log *log)
         return raft_log_checkpoint(log);
     }
     log->may_shrink = false;
-    rc = log->has_released ? checkpoint(log) : 0;
+    rc = log->has_released ? checkpoint(log, SQLITE_CHECKPOINT_PASSIVE) : 0;
     return rc == -ENOSPC ? 0 : log_fail(log, rc); /* the WAL keeps the pages */
+}
+
+/* ------------------------------------------------------------------ purging */
+
+/* Errors: -EAGAIN */
+static int check_dropped(struct raft_log *log, const struct raft_purge *purge)
+{
+    char *query = sqlite3_mprintf(
+        "SELECT EXISTS (SELECT 1 FROM snapshot WHERE grp = %u AND idx >= %llu)"
+        " AND NOT EXISTS (SELECT 1 FROM entry WHERE grp = %u AND idx <= %llu)",
+        purge->group, (unsigned long long)purge->index, purge->group,
+        (unsigned long long)purge->index);
+    int64_t is_dropped = 0;
+    int rc = query != NULL ? meta_sql_integer(&log->sql, query, &is_dropped)
+                           : -ENOMEM;
+
+    sqlite3_free(query);
+    return rc == 0 && purge->index > 0 && is_dropped == 0 ? -EAGAIN : rc;
+}
+
+static int erase_remains(struct raft_log *log, uint32_t number)
+{
+    int rc = sql_rebuild(&log->sql);
+
+    assert(!log->in_transaction); /* so the redo log has no valid record */
+    if (rc == 0) {
+        rc = checkpoint(log, SQLITE_CHECKPOINT_TRUNCATE);
+    }
+    if (rc == 0) {
+        rc = redo_log_erase(log->path);
+    }
+    return rc == 0 ? sql_rebuild_set_mark(&log->sql, number) : rc;
+}
+
+int raft_log_purge(struct raft_log *log, const struct raft_purge *purge)
+{
+    uint32_t done = 0;
+    int rc = raft_log_has_failed(log) ? -EIO
+                                      : sql_rebuild_get_mark(&log->sql, &done);
+
+    if (rc != 0 || done >= purge->number) {
+        return rc;
+    }
+    rc = check_dropped(log, purge);
+    if (rc == 0) {
+        rc = raft_log_flush(log);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = erase_remains(log, purge->number);
+    return rc == -ENOSPC ? rc : log_fail(log, rc);
 }

@@ -1,28 +1,7 @@
 #!/bin/bash
 # One disk of `gabion server` yields no key, and no loss that the policy survives loses one.
-# shellcheck source=tests/mount/server/server_lib.sh
-. "$(dirname "$0")/server_lib.sh" "$@"
-
-state=$work/state/gabion-server/current
-reminder='gabion keys confirm'
-
-serve() {
-    start "$@" --dashboard no
-}
-
-store_encrypted() {
-    s3 photos -X PUT
-    s3 photos/cat -T "$work/cat" -H 'x-amz-server-side-encryption: AES256'
-}
-
-# has_no_secret DISK...: no private key, no data key, and not the secret of the S3 users
-has_no_secret() {
-    python3 -c 'import pathlib, sys
-secrets = [b"PRIVATE KEY", bytes.fromhex(sys.argv[1]), *(key.encode() for key in sys.argv[2].split()[1::2])]
-files = [f for disk in sys.argv[3:] for f in pathlib.Path(disk).rglob("*") if f.is_file() and not f.is_symlink()]
-sys.exit(" ".join(str(f) for f in files for data in [f.read_bytes()] if any(s in data for s in secrets)) or None)' \
-        "$(gabion s3 user secret | cut -d' ' -f2)" "$(cat "$state/data.key")" "$@"
-}
+# shellcheck source=tests/mount/server/keys_lib.sh
+. "$(dirname "$0")/keys_lib.sh" "$@"
 
 # yields DISK...: on another machine
 yields() {
@@ -34,12 +13,6 @@ yields() {
     done
     "$build/ctl/gabion" keys export copies/keys "${@/#/copies/}" 2>/dev/null && cmp "$state/data.key" copies/keys/data.key
 }
-
-has_keys() {
-    [ -s "$1/config/data.key" ] && [ ! -L "$1/config/data.key" ]
-}
-
-head -c 1M /dev/urandom >"$work/cat"
 
 echo "the keys stay on a single disk until the recovery key is confirmed"
 serve one
@@ -79,6 +52,14 @@ cp "$state/data.key" "$work/keys"
 echo "3 $(openssl rand -hex 32)" | tee -a "$work/keys" >b/config/data.key
 wait_until 60 cmp -s "$work/keys" "$state/data.key" || fail "a file without the earlier keys has displaced them"
 wait_until 60 yields a c || fail "the disks lack the third key"
+rival="3 $(openssl rand -hex 32)"
+echo "$rival" >b/config/data.key
+wait_until 60 grep -qx "# $rival" "$state/data.key" || fail "another key has taken the number: $(cut -c-8 "$state/data.key")"
+grep -v '^#' "$state/data.key" | cmp - "$work/keys" || fail "the keys in use have changed"
+wait_until 60 yields a c || fail "the disks lack the key that was refused"
+sed -i "s/^3 /# 3 /; s/^# $rival/$rival/" "$state/data.key"
+wait_until 60 yields a c && grep -qx "$rival" copies/keys/data.key || fail "a key cannot be retired"
+grep -qx "# $(tail -n 1 "$work/keys")" copies/keys/data.key || fail "the disks lack the retired key"
 stop
 mv c old
 serve a b c --replace c
@@ -93,21 +74,35 @@ has_object && has_no_secret b c && yields a b || fail "two disks do not restore 
 stop
 
 echo "--dir gets the files for which the owner has copied links"
-cp -a a/config linked
+cp -a b/config linked
 serve a b c --dir linked
 [ ! -L linked/authority.pem ] && [ ! -L linked/data.key ] && has_object || fail "--dir lacks the keys"
+has_no_key a b c "$work/state" && [ ! -e a/config/vault ] && [ ! -e "$state/recovery.key" ] || fail "keys stay behind"
 stop
+refuses 'give --dir as at the last start' a b c
+cp -p linked/{authority.pem,admin.pem,data.key} a/config/
 
 echo "the keys return if a policy can leave one disk"
 serve a b c
+! has_keys a || fail "the server has not converted again"
 gabion config set policy copies:3 >/dev/null
 wait_until 60 status_has "$reminder" || fail "no reminder: $(gabion status)"
 has_keys a && has_keys c && has_object || fail "one disk is not enough"
 stop
 
-echo "--dir needs no recovery key"
+echo "the disks keep their keys if --dir lacks one, or may be lost"
+serve a b c --dir a/config
+has_keys b && status_has 'the former copies stay' || fail "only one disk has the keys"
+stop
 cp -a a/config copied
+sed -i '/^2 /d' copied/data.key
 serve a b c --dir copied
+has_keys a && has_keys c && status_has 'copied/data.key lacks' || fail "a key is erased"
+
+echo "--dir needs no recovery key"
+cp a/config/data.key copied/
+kill -HUP "${loads[0]}"
+wait_until 60 has_no_key a b c "$work/state" >/dev/null || fail "keys stay behind"
 gabion policy / default,encrypted
 expect_error 'has no recovery key' gabion keys confirm < <(gabion keys show)
 

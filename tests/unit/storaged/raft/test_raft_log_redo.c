@@ -15,6 +15,7 @@
 #include "storaged/raft/log/raft_log_internal.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/page_seal.h"
+#include "storaged/sql/wal_vfs.h"
 #include "tests/lib/file_damage.h"
 #include "tests/run_suite.h"
 
@@ -309,6 +310,50 @@ START_TEST(a_kill_loses_no_turn_and_splits_none)
 }
 END_TEST
 
+/* The entry 2 of group 0 is the only one with these bytes. */
+#define GREP_ENTRY "grep -rqP '\\x02{1000}' %s"
+
+/* In a child, which ends without closing the log. */
+static void purge_and_append(unsigned n_turns)
+{
+    const struct raft_purge purge = { RAFT_PURGE_FIRST + 1, 0, 3 };
+    const struct raft_snapshot_ref snapshot = {
+        3, 1, 1, { { { 11, 1, MEMBER_VOTER } }, 1 }
+    };
+    const struct raft_write trim = { .snapshot = &snapshot, .drop_to = 3 };
+
+    open_log();
+    ck_assert_int_eq(raft_log_purge(raft_log, &purge), -EAGAIN);
+    ck_assert_int_eq(raft_log_begin(raft_log), 0);
+    ck_assert_int_eq(raft_log_write(raft_log, 0, &trim), 0);
+    ck_assert_int_eq(raft_log_commit(raft_log), 0);
+    run_turns(1);
+    file_damage_run(GREP_ENTRY, dir);
+    ck_assert_int_eq(raft_log_purge(raft_log, &purge), 0);
+    run_turns(n_turns);
+    _exit(0);
+}
+
+START_TEST(a_purge_erases_dropped_entries_and_keeps_the_others)
+{
+    int status;
+    pid_t child;
+
+    run_turns(5);
+    close_log();
+    child = fork();
+    if (child == 0) {
+        purge_and_append((unsigned)_i);
+    }
+    ck_assert_int_eq(waitpid(child, &status, 0), child);
+    ck_assert_int_eq(status, 0);
+    file_damage_run("! " GREP_ENTRY, dir);
+    file_damage_run("[ $(wc -c <%s-wal) -ge %u ]", path, WAL_VFS_SIZE);
+    open_log();
+    ck_assert_uint_eq(check_group(1), last_index + 1 + (unsigned)_i);
+}
+END_TEST
+
 START_TEST(damage_to_the_last_record_is_refused)
 {
     struct errmsg msg = { "" };
@@ -459,6 +504,8 @@ int main(void)
     tcase_add_loop_test(tcase, a_close_makes_the_file_dispensable, 0, 2);
     tcase_add_test(tcase, the_format_rises_only_when_it_is_allowed);
     tcase_add_test(tcase, a_kill_loses_no_turn_and_splits_none);
+    tcase_add_loop_test(
+        tcase, a_purge_erases_dropped_entries_and_keeps_the_others, 0, 2);
     tcase_add_loop_test(tcase, damage_to_the_last_record_is_refused, 0,
                         N_DAMAGES);
     tcase_add_test(tcase, a_torn_record_is_dropped_but_a_gap_is_refused);
