@@ -91,7 +91,8 @@ int backend_new(const struct gateway_options *options,
                              &backend->lifecycle);
     }
     if (rc == 0) {
-        rc = default_lock_start(backend->store, &backend->default_lock);
+        rc = default_lock_start(backend->store, options->lifecycle_day_ms,
+                                &backend->default_lock);
     }
     if (rc == 0) {
         rc = notifier_start(backend->store, backend->users, options->region,

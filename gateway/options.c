@@ -235,7 +235,8 @@ static const struct setting rows[] = {
         "remove multipart uploads that receive no part for this long"),
     SETTING_NUMBER("lifecycle_day", lifecycle_day_ms, setting_time,
         1, SETTING_TIME_MAX, "1d",
-        "for tests: the length of a day in the lifecycle rules of all buckets"),
+        "for tests: the length of a day in the lifecycle rules of all buckets, "
+        "and for temporary names"),
     SETTING_CHOICE("express", express, setting_bool, "yes",
         "open faster connections beside those of gRPC"),
     SETTING_CHOICE("log_level", log_level, setting_log_level, "info",

@@ -62,6 +62,14 @@ void history_name_path(const char *key,
     }
 }
 
+bool history_name_may_be_entry(const char *name)
+{
+    const char *end = strrchr(name, KEY_END);
+
+    return end != NULL && strlen(end + 1) == HISTORY_POSITION_DIGITS &&
+           strspn(end + 1, "0123456789abcdef") == HISTORY_POSITION_DIGITS;
+}
+
 bool history_name_parse(const char *code,
                         char ret_key[HISTORY_KEY_SIZE_MAX + 1],
                         uint64_t *ret_position)

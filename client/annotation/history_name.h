@@ -57,6 +57,9 @@ void history_name_path(const char *key,
  * a code, or what follows some pieces in one. */
 size_t history_name_first_length(const char *code);
 
+/* Whether a file's name ends as those of entries do. */
+bool history_name_may_be_entry(const char *name);
+
 /* Decode a code. Returns false if history_name_code() cannot have made it. */
 bool history_name_parse(const char *code,
                         char ret_key[HISTORY_KEY_SIZE_MAX + 1],

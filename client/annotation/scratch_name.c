@@ -3,31 +3,43 @@
 #include <fnmatch.h>
 #include <string.h>
 
-#define ALNUM    "[0-9A-Za-z]"
-#define TEMPLATE ALNUM ALNUM ALNUM ALNUM ALNUM ALNUM /* of mkstemp(3) */
+#define SIX(class) class class class class class class
+#define TEMPLATE   SIX("[0-9A-Za-z]") /* of mkstemp(3) */
 
 /* The directory of rsync --delay-updates. */
 #define DELAYED ".~tmp~/"
 
 static const char *const patterns[] = {
-    ".*." TEMPLATE, /* rsync */
-    "sed" TEMPLATE, ".goutputstream-*",
-    "*~", /* editors */
-    ".*.sw[a-z]",   "*.tmp",
-    "*.part", /* browsers, rclone and SFTP clients */
-    "*.partial",    "*.filepart",
-    "*.crdownload", "*-journal", /* SQLite */
+    ".goutputstream-*", "*~",                   /* editors */
+    ".*.sw[a-z]",       "*.tmp",      "*.part", /* browsers, rclone and SFTP
+                                                   clients */
+    "*.partial",        "*.filepart", "*.crdownload", "*-journal", /* SQLite */
 };
 
-bool scratch_name_matches(const char *path)
+static bool matches(const char *pattern, const char *name)
+{
+    return fnmatch(pattern, name, 0) == 0;
+}
+
+enum scratch_kind scratch_name_kind(const char *path)
 {
     const char *slash = strrchr(path, '/');
     const char *name = slash != NULL ? slash + 1 : path;
-    bool matches = strstr(path, DELAYED) != NULL;
+    bool is_likely = strstr(path, DELAYED) != NULL;
 
-    for (size_t i = 0; !matches && i < sizeof patterns / sizeof *patterns;
+    for (size_t i = 0; !is_likely && i < sizeof patterns / sizeof *patterns;
          i++) {
-        matches = fnmatch(patterns[i], name, 0) == 0;
+        is_likely = matches(patterns[i], name);
     }
-    return matches;
+    if (is_likely) {
+        return SCRATCH_LIKELY;
+    }
+    /* rsync, and sed -i */
+    if (!matches(".*." TEMPLATE, name) && !matches("sed" TEMPLATE, name)) {
+        return SCRATCH_NONE;
+    }
+    return matches("*" SIX("[[:lower:]]"), name) ||
+                   matches("*" SIX("[0-9]"), name)
+               ? SCRATCH_UNLIKELY
+               : SCRATCH_LIKELY;
 }

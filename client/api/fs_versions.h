@@ -8,10 +8,12 @@
  *
  * fs_open() does this for each open for writing, which covers all changes
  * through the handle, and through its mappings. A file outside all buckets
- * costs no RPC.
+ * costs no RPC, unless it has hard links and the cluster has S3 users. Renaming
+ * a directory in such a bucket reads its whole tree.
  *
  * If the copy fails, so does the call. Additional errors: -EDQUOT a change that
- * frees nothing; those of client/api/fs_whole.h */
+ * frees nothing; -EPERM the file is an upload, and the client is confined to a
+ * directory below its bucket; those of client/api/fs_whole.h */
 #pragma once
 
 #include "client/api/fs.h"
@@ -33,3 +35,25 @@ MUST_CHECK int fs_versions_rename(const struct fs_caller *caller,
                                   uint64_t new_parent,
                                   const char *new_name,
                                   unsigned flags);
+
+/* ------------------------------------------------------------- the history */
+
+/* Errors: -EPERM the name is an entry of a history, or a history's directory */
+MUST_CHECK int fs_versions_check_erasure(struct client *client,
+                                         uint64_t parent,
+                                         const char *name);
+
+/* Call before a lookup. Errors: -EACCES the name is an entry of a history, and
+ * the caller may not search a directory of its key */
+MUST_CHECK int fs_versions_check_lookup(const struct fs_caller *caller,
+                                        uint64_t parent,
+                                        const char *name);
+
+/* Whether that check concerns the name, so the front end must not cache it. */
+bool fs_versions_is_guarded_name(const char *name);
+
+/* Whether this is the name of the gateways' directory in a bucket. */
+bool fs_versions_is_reserved_name(const char *name);
+
+/* Whether the directory had an annotation when the client last saw it. */
+bool fs_versions_may_be_bucket(struct client *client, uint64_t ino);

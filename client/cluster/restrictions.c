@@ -17,6 +17,18 @@ static const struct cluster_client_entry *find_own(
                : NULL;
 }
 
+const struct cluster_restrictions *restrictions_confining(
+    const struct identity *identity,
+    const struct cluster_map *map)
+{
+    const struct cluster_client_entry *client = find_own(identity, map);
+
+    return client != NULL && client->confines.number != 0 &&
+                   client->confines.path[0] != '\0'
+               ? &client->confines
+               : NULL;
+}
+
 struct cluster_limits restrictions_limits(const struct identity *identity,
                                           const struct cluster_map *map)
 {

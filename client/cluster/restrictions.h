@@ -28,6 +28,12 @@ MUST_CHECK int restrictions_find(const struct client_config *settings,
                                  struct restrictions *ret_restrictions,
                                  struct errmsg *msg);
 
+/* The client's restrictions if they confine it to a directory, or else NULL.
+ * They are borrowed from the map. */
+const struct cluster_restrictions *restrictions_confining(
+    const struct identity *identity,
+    const struct cluster_map *map);
+
 /* The per-second rate limits that the cluster sets for this client. */
 struct cluster_limits restrictions_limits(const struct identity *identity,
                                           const struct cluster_map *map);

@@ -97,6 +97,10 @@ struct fs_caller fs_identify(const struct fs_caller *caller);
 
 /* Whether the caller is the superuser, or a member of the group. */
 bool fs_is_privileged(const struct fs_caller *caller);
+
+/* Check that the caller may search a live directory. Errors: -EACCES */
+MUST_CHECK int fs_check_search(const struct fs_caller *caller,
+                               uint64_t directory);
 bool fs_is_in_group(const struct fs_caller *caller, gid_t gid);
 
 /* The callback of file_locks_acquire() for a struct fs_caller: bind the thread

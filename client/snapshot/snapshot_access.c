@@ -60,6 +60,15 @@ static int check_search(const struct fs_caller *caller,
     return rc;
 }
 
+int fs_check_search(const struct fs_caller *caller, uint64_t directory)
+{
+    const struct fs_caller user = fs_identify(caller);
+    struct snapshot_inode live = { .snapshot = 0 };
+    int rc = fs_attr_pending(caller->client, directory, &live.attr);
+
+    return rc != 0 ? rc : check_search(&user, &live);
+}
+
 static bool has_same_mode_and_owner(const Gabion__Attr *a,
                                     const Gabion__Attr *b)
 {

@@ -1,5 +1,7 @@
 client_sources += files(
   'version_copy.c',
+  'version_guard.c',
   'version_key.c',
+  'version_search.c',
   'versions.c',
 )

@@ -77,11 +77,13 @@ static struct version identify(struct copy *copy,
 
 /* Whether the file has only passed through a scratch name. It may have the
  * record of another key, as with rsync -X. */
-static bool is_scratch(const struct copy *copy)
+static bool is_scratch(const struct copy *copy, enum version_fate fate)
 {
     const char *key = copy->key->text;
+    const enum scratch_kind kind = scratch_name_kind(key);
 
-    return scratch_name_matches(key) &&
+    return ((fate == VERSION_REMOVED && kind == SCRATCH_LIKELY) ||
+            (fate == VERSION_MOVED && kind != SCRATCH_NONE)) &&
            copy->version.annotation->object->key_hash !=
                version_id_hash_key(key);
 }
@@ -94,8 +96,7 @@ static bool is_worth_keeping(const struct copy *copy, enum version_fate fate)
     const struct version *version = &copy->version;
 
     if (!S_ISREG(copy->file.mode) || copy->file.is_retained ||
-        ((fate == VERSION_REMOVED || fate == VERSION_MOVED) &&
-         is_scratch(copy))) {
+        is_scratch(copy, fate)) {
         return false;
     }
     if (version->is_recorded) {
@@ -406,16 +407,64 @@ static int check_replaced(struct copy *copy, uint64_t ino)
                                               : rc;
 }
 
+/* The entry is a hard link of a file that is about to change. */
+static int detach_entry(struct copy *copy)
+{
+    const struct fs_name name = copy->key->name;
+    int rc;
+
+    copy->version = identify(copy, &copy->file, OBJECT_IN_HISTORY);
+    if (copy->file.is_retained ||
+        copy->version.annotation->object->is_delete_marker) {
+        return 0;
+    }
+    copy->directory = name.parent;
+    (void)snprintf(copy->prefix, sizeof copy->prefix, "%.*s",
+                   (int)(strlen(name.name) - HISTORY_POSITION_DIGITS),
+                   name.name);
+    copy->former.ino = copy->newest.ino = copy->file.ino;
+    copy->highest = copy->key->position;
+    rc = add_charged(copy, VERSION_EDITED);
+    return rc == -ESTALE || rc == -ENOENT ? -EAGAIN : rc;
+}
+
+/* The client cannot reach the history. Only the record shows whether the file
+ * is a version: it has an id, and the hash of a key that begins above.
+ * Errors: -EPERM it is one */
+static int check_unseen(struct copy *copy)
+{
+    const struct version_key *key = copy->key;
+    const struct version version = identify(copy, &copy->file, OBJECT_CURRENT);
+    const Gabion__S3__Object *record = version.annotation->object;
+
+    if (!S_ISREG(copy->file.mode) || !version.is_recorded ||
+        record->version == 0) {
+        return 0;
+    }
+    for (size_t i = 0; i < key->unseen_length; i++) {
+        if (key->text[i] == '/' &&
+            record->key_hash == version_id_hash_key(key->text + i + 1)) {
+            return -EPERM;
+        }
+    }
+    return 0;
+}
+
 /* Errors: -EAGAIN another client has interfered */
 static int attempt(struct copy *copy, uint64_t ino, enum version_fate fate)
 {
+    const enum version_place place = copy->key->place;
     int rc = fs_whole_lookup(copy->client, copy->key->name, &copy->file);
 
     if (rc != 0 && rc != -ENOENT) {
         return rc;
     }
     if (ino != 0 && ino != copy->file.ino) {
-        return check_replaced(copy, ino);
+        return place == VERSION_AT_KEY ? check_replaced(copy, ino) : 0;
+    }
+    if (place != VERSION_AT_KEY) {
+        return place == VERSION_UNSEEN ? check_unseen(copy)
+                                       : detach_entry(copy);
     }
     copy->version = identify(copy, &copy->file, OBJECT_CURRENT);
     if (!is_worth_keeping(copy, fate)) {
@@ -435,10 +484,25 @@ static int attempt(struct copy *copy, uint64_t ino, enum version_fate fate)
 int version_copy(struct client *client,
                  const struct version_key *key,
                  uint64_t ino,
-                 enum version_fate fate)
+                 enum version_fate fate,
+                 struct fs_mutex **ret_mutex)
 {
-    int rc = -EAGAIN;
+    int rc = 0;
 
+    assert(key->place != VERSION_INDEX);
+    assert(key->place != VERSION_IN_HISTORY || ino != 0);
+    *ret_mutex = NULL;
+    if (meta_client_is_mirrored(client->meta, key->name.parent)) {
+        return 0;
+    }
+    if (key->place != VERSION_UNSEEN) {
+        rc = fs_whole_lock(client, key->bucket, version_id_hash_key(key->text),
+                           true, ret_mutex);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = -EAGAIN;
     for (unsigned i = 0; i < ATTEMPTS_MAX && rc == -EAGAIN; i++) {
         struct copy copy = { .client = client, .key = key };
 

@@ -15,9 +15,12 @@ enum version_fate {
     VERSION_MOVED,
 };
 
-/* The caller holds the key's mutex. Unless `ino` is 0, nothing is copied if the
- * key has another file. Errors: those of fs_versions_keep() */
+/* Take the key's mutex, and copy the file of its name. An entry of the history
+ * is replaced by its copy. Unless `ino` is 0, nothing is copied if the name has
+ * another file. The caller unlocks `*ret_mutex`, also after an error.
+ * Errors: those of fs_versions_keep() */
 MUST_CHECK int version_copy(struct client *client,
                             const struct version_key *key,
                             uint64_t ino,
-                            enum version_fate fate);
+                            enum version_fate fate,
+                            struct fs_mutex **ret_mutex);

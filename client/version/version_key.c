@@ -10,15 +10,20 @@
 #include "common/text/utf8.h"
 #include "proto/annotation.pb-c.h"
 
+#include "client/cluster/restrictions.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_bucket.h"
 
 /* No key has more directories. This also ends a cycle of outdated names. */
 #define DEPTH_MAX (HISTORY_KEY_SIZE_MAX / 2)
 
-/* Whether the last known attributes show an annotation at or above `ino`. That
- * of the filesystem's root holds no settings. */
-static bool may_be_in_bucket(struct client *client, uint64_t ino)
+#define INDEX_PATH HISTORY_PARENT "/" HISTORY_DIRECTORY
+
+/* Has room for a key, and for the path of an entry below its bucket. */
+#define PATH_SIZE (sizeof INDEX_PATH + HISTORY_NAME_SIZE)
+
+/* The annotation of the filesystem's root holds no settings. */
+bool version_key_is_possible(struct client *client, uint64_t ino)
 {
     for (unsigned i = 0; i <= DEPTH_MAX && ino != FILESYSTEM_ROOT; i++) {
         struct inode *inode = ino != 0 ? inode_find(client->inodes, ino) : NULL;
@@ -94,9 +99,11 @@ static void note_directory(struct version_key *key, const Gabion__Attr *attr)
                                              attr->has_xattrs });
 }
 
-/* Find the nearest bucket. `chain[0]` is a directory, each further element
- * becomes the parent of the one before, and `chain[*ret_depth]` the bucket. */
+/* Find the nearest bucket, or else `top`, which is 0 unless the client is
+ * confined to it. `chain[0]` is a directory, each further element becomes the
+ * parent of the one before, and `chain[*ret_depth]` the result. */
 static int find_bucket(struct client *client,
+                       uint64_t top,
                        struct version_key *key,
                        uint64_t chain[DEPTH_MAX + 1],
                        size_t *ret_depth,
@@ -111,15 +118,14 @@ static int find_bucket(struct client *client,
         if (rc == 0 && *ret_kind != BUCKET_NONE && is_above_root) {
             inode_bucket_expect_above(client->root_inode);
         }
-        if (rc != 0 || *ret_kind != BUCKET_NONE) {
+        if (rc != 0 || *ret_kind != BUCKET_NONE || chain[i] == top) {
             *ret_depth = i;
             return rc;
         }
         note_directory(key, &attr);
         chain[i + 1] = attr.parent;
         is_above_root |= chain[i] == client->root;
-        if (chain[i + 1] == 0 ||
-            (is_above_root && ino_realm(chain[i + 1]) != ino_realm(chain[i]))) {
+        if (chain[i + 1] == 0) {
             break;
         }
     }
@@ -194,56 +200,102 @@ static int find_name(struct client *client,
     return search_name(client, parent, directory, ret_name);
 }
 
-static int append_name(struct version_key *key, const char *name)
+static int append_name(char *path, size_t size, const char *name)
 {
-    size_t length = strlen(key->text);
-    size_t room = sizeof key->text - length;
+    size_t length = strlen(path);
 
-    if (length == 0 && strcmp(name, HISTORY_PARENT) == 0) {
-        return -ESRCH;
-    }
-    return (size_t)snprintf(key->text + length, room, "%s%s",
-                            length > 0 ? "/" : "", name) < room
+    return (size_t)snprintf(path + length, size - length, "%s%s",
+                            length > 0 ? "/" : "", name) < size - length
                ? 0
                : -ESRCH;
 }
 
-static int find_key(struct client *client, struct version_key *key)
+/* Set the key's text and place from a path below its bucket. */
+static int interpret(struct version_key *key, const char *path)
+{
+    const size_t first = strcspn(path, "/");
+
+    if (key->place == VERSION_UNSEEN || first != strlen(HISTORY_PARENT) ||
+        strncmp(path, HISTORY_PARENT, first) != 0) {
+        return utf8_is_valid(path)
+                   ? append_name(key->text, sizeof key->text, path)
+                   : -ESRCH;
+    }
+    if (strcmp(path, INDEX_PATH) == 0) {
+        key->place = VERSION_INDEX;
+        return 0;
+    }
+    if (strncmp(path, INDEX_PATH "/", sizeof INDEX_PATH) != 0) {
+        return -ESRCH;
+    }
+    path += sizeof INDEX_PATH;
+    key->place = VERSION_IN_HISTORY;
+    key->has_moved = false;
+    key->gate = (struct version_gate){ 0 };
+    return history_name_parse_path(path, strlen(path), key->text,
+                                   &key->position)
+               ? 0
+               : -ESRCH;
+}
+
+/* `confines` is NULL unless the client is confined. */
+static int find_key(struct client *client,
+                    const struct cluster_restrictions *confines,
+                    struct version_key *key)
 {
     uint64_t chain[DEPTH_MAX + 1] = { key->name.parent };
     enum bucket_kind kind = BUCKET_NONE;
+    char path[PATH_SIZE] = "";
     size_t depth = 0;
-    int rc = find_bucket(client, key, chain, &depth, &kind);
+    int rc = find_bucket(client, confines != NULL ? confines->root : 0, key,
+                         chain, &depth, &kind);
 
     if (rc != 0 || kind == BUCKET_UNVERSIONED) {
         return rc != 0 ? rc : -ESRCH;
     }
-    assert(kind == BUCKET_VERSIONED || kind == BUCKET_SUSPENDED);
-    key->bucket = chain[depth];
+    if (kind == BUCKET_NONE) {
+        assert(confines != NULL);
+        key->place = VERSION_UNSEEN;
+        key->unseen_length = strlen(confines->path);
+        rc = append_name(path, sizeof path, confines->path);
+    } else {
+        key->bucket = chain[depth];
+    }
     key->is_suspended = kind == BUCKET_SUSPENDED;
-    key->text[0] = '\0';
     for (; rc == 0 && depth > 0; depth--) {
         char name[NAME_MAX + 1];
 
         rc = find_name(client, chain[depth], chain[depth - 1], name);
-        rc = rc != 0 ? rc : append_name(key, name);
+        rc = rc != 0 ? rc : append_name(path, sizeof path, name);
     }
-    rc = rc != 0 ? rc : append_name(key, key->name.name);
-    return rc == 0 && !utf8_is_valid(key->text) ? -ESRCH : rc;
+    rc = rc != 0 ? rc : append_name(path, sizeof path, key->name.name);
+    return rc != 0 ? rc : interpret(key, path);
 }
 
 int version_key_find(struct client *client,
                      struct fs_name name,
-                     uint64_t ino,
                      struct version_key *ret_key)
 {
+    struct cluster_map *map = fs_whole_map(client);
     int rc;
 
-    if (name.parent == 0 || client->is_read_only ||
-        !may_be_in_bucket(client, ino != 0 ? ino : name.parent)) {
-        return -ESRCH;
-    }
-    *ret_key = (struct version_key){ .name = name };
-    rc = find_key(client, ret_key);
+    *ret_key = (struct version_key){ .place = VERSION_AT_KEY, .name = name };
+    rc = find_key(client, restrictions_confining(client->identity, map),
+                  ret_key);
+    cluster_map_unref(map);
     return rc == -ENOENT || rc == -ESTALE ? -ESRCH : rc;
+}
+
+int version_key_descend(struct version_key *key,
+                        const struct fs_info *directory,
+                        const char *name)
+{
+    assert(key->place == VERSION_AT_KEY || key->place == VERSION_UNSEEN);
+    key->name = (struct fs_name){ directory->ino, name };
+    key->has_moved |= directory->arrived_ns != 0;
+    version_gate_add(&key->gate, (struct version_inode){
+                                     directory->mode, directory->uid,
+                                     directory->gid, directory->has_xattrs });
+    return utf8_is_valid(name) ? append_name(key->text, sizeof key->text, name)
+                               : -ESRCH;
 }

@@ -265,6 +265,14 @@ static int validate_info(const Gabion__InodeInfo *info, struct errmsg *msg)
         return INVALID(msg, "reply has no attributes for an inode");
     }
     rc = validate_attr(info->attr, msg);
+    for (size_t i = 0; rc == 0 && i < info->n_link; i++) {
+        const Gabion__FoundName *link = info->link[i];
+
+        rc = validate_inode(link->parent, msg);
+        if (rc == 0 && link->name.len > 0) {
+            rc = validate_name(&link->name, msg);
+        }
+    }
     return rc != 0 ? rc : validate_annotation(&info->annotation, msg);
 }
 

@@ -6,6 +6,7 @@ fusefs_sources += files(
   'echo_gate.c',
   'echo_reply.c',
   'handles.c',
+  'history_guard.c',
   'inflight.c',
   'inner_mounts.c',
   'intake.c',

@@ -3,7 +3,10 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
+#include "fusefs/ops/history_guard.h"
 #include "fusefs/ops/ops.h"
+
+#include "client/api/fs_versions.h"
 
 /* To open the file handle of a directory, the kernel searches the listing of
  * each ancestor for the inode number of the next. It opens them without any
@@ -49,7 +52,9 @@ void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     }
     if (is_search_for_name(fi)) {
         fs_cache_show_snapdir(dir);
-    } else if (!alias_is(node)) {
+    } else if (!alias_is(node) &&
+               !fs_versions_may_be_bucket(client, ops_ino(client, node))) {
+        /* The listing of a bucket depends on its reader: history_guard.h. */
         mode = fs_cache_opendir(dir);
     }
     fi->cache_readdir = !mode.bypass;
@@ -96,6 +101,9 @@ struct listing {
     size_t length;        /* bytes in use */
     uint64_t *referenced; /* owned: inodes whose lookup counts it raises */
     size_t n_referenced;
+    uint64_t directory;     /* 0 in a snapshot */
+    uint64_t hidden_offset; /* after the entry that it omits, or 0 */
+    uint64_t hidden_ino;    /* not 0: that entry has raised a lookup count */
 };
 
 /* An fs_dirent_cb. An entry with node id 0 has only a type and a number. */
@@ -104,13 +112,25 @@ static bool add_entry(void *context, const struct fs_dirent *dirent)
     struct listing *listing = context;
     char *end = listing->data + listing->length;
     size_t room = listing->size - listing->length;
-    const struct fuse_entry_param param =
+    struct fuse_entry_param param =
         dirent->entry != NULL
             ? ops_entry(listing->client, dirent->entry)
             : (struct fuse_entry_param){ .attr.st_ino = dirent->st_ino,
                                          .attr.st_mode = dirent->mode };
-    size_t n =
-        listing->plus
+    size_t n;
+
+    if (listing->directory != 0 &&
+        history_guard_hides(listing->client,
+                            (uint32_t)fuse_req_ctx(listing->req)->pid,
+                            listing->directory, dirent->name)) {
+        listing->hidden_offset = dirent->offset;
+        listing->hidden_ino = dirent->entry != NULL ? dirent->entry->ino : 0;
+        return true;
+    }
+    if (fs_versions_is_guarded_name(dirent->name)) {
+        param.entry_timeout = 0;
+    }
+    n = listing->plus
             ? fuse_add_direntry_plus(listing->req, end, room, dirent->name,
                                      &param, (off_t)dirent->offset)
             : fuse_add_direntry(listing->req, end, room, dirent->name,
@@ -124,6 +144,23 @@ static bool add_entry(void *context, const struct fs_dirent *dirent)
         listing->referenced[listing->n_referenced++] = dirent->entry->ino;
     }
     return true;
+}
+
+static int read_live(struct listing *listing,
+                     struct fs_dir *dir,
+                     uint64_t offset,
+                     bool with_attr)
+{
+    int rc = fs_readdir(dir, offset, with_attr, add_entry, listing);
+
+    if (listing->hidden_ino != 0) {
+        ops_forget_ino(listing->client, listing->hidden_ino, 1);
+    }
+    /* An empty reply would end the listing. */
+    return rc == 0 && listing->length == 0 && listing->hidden_offset != 0
+               ? fs_readdir(dir, listing->hidden_offset, with_attr, add_entry,
+                            listing)
+               : rc;
 }
 
 static void list(fuse_req_t req,
@@ -144,12 +181,15 @@ static void list(fuse_req_t req,
     void *dir = handles_get(fi->fh);
     int rc = dir != NULL ? -ENOMEM : -ESTALE;
 
+    if (!ops_is_snapshot(req, node)) {
+        listing.directory = ops_ino(listing.client, node);
+    }
     if (dir != NULL && listing.data != NULL && listing.referenced != NULL) {
         rc = ops_is_snapshot(req, node)
                  ? fs_snapshot_readdir(dir, (uint64_t)offset, plus, add_entry,
                                        &listing)
-                 : fs_readdir(dir, (uint64_t)offset, plus && !alias_is(node),
-                              add_entry, &listing);
+                 : read_live(&listing, dir, (uint64_t)offset,
+                             plus && !alias_is(node));
     }
     if (rc != 0) {
         ops_reply_error(req, rc);

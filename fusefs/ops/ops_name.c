@@ -5,6 +5,7 @@
 
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/echo_gate.h"
+#include "fusefs/ops/history_guard.h"
 #include "fusefs/ops/kept_entry.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/snapdir.h"
@@ -103,15 +104,18 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         .thread = (uint32_t)fuse_req_ctx(req)->pid,
         .probe = caller_system_call,
     };
-    struct fs_entry entry;
+    struct fs_entry entry = { .cache_ms = 0 };
     bool is_alias = false;
     int rc = is_valid_parent(client, parent, name) ? 0 : -ESTALE;
 
+    if (rc == 0 && !fs_is_snapshot(ino)) {
+        rc = fs_versions_check_lookup(&caller, ino, name);
+    }
     if (rc == 0) {
         rc = fs_is_snapshot(ino) ? -ENOENT
                                  : look_up(req, wanted, &entry, &is_alias);
     }
-    if (wanted.is_in_alias) {
+    if (wanted.is_in_alias || fs_versions_is_guarded_name(name)) {
         entry.cache_ms = 0;
     }
     if (rc == -ENOENT && !fs_is_snapshot(ino) && fs_is_snapdir(client, name) &&
@@ -243,12 +247,15 @@ static void remove_name(fuse_req_t req,
 {
     struct client *client = ops_begin(req);
     const pid_t pid = fuse_req_ctx(req)->pid;
-    int rc =
-        ops_is_snapshot(req, parent) ? -EROFS
-        : is_directory
-            ? fs_remove(client, pid, ops_ino(client, parent), name, true)
-            : fs_versions_unlink(client, pid, ops_ino(client, parent), name);
+    const uint64_t ino = ops_ino(client, parent);
+    int rc = ops_is_snapshot(req, parent)
+                 ? -EROFS
+                 : history_guard_check(client, (uint32_t)pid, ino, name);
 
+    if (rc == 0) {
+        rc = is_directory ? fs_remove(client, pid, ino, name, true)
+                          : fs_versions_unlink(client, pid, ino, name);
+    }
     ops_reply_error(req, note_change(req, parent, name, rc));
 }
 

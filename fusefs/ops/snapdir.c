@@ -386,6 +386,12 @@ static bool checks_destination(const struct lookup *lookup)
     return checks;
 }
 
+bool snapdir_is_rsync_receiving(uint32_t thread, const char *name)
+{
+    return runs(thread, "rsync") && checks_destination(&(struct lookup){
+                                        .thread = thread, .name = name });
+}
+
 bool snapdir_gives_way(uint32_t thread, uint64_t parent, const char *name)
 {
     struct lookup lookup = { .thread = thread, .parent = parent, .name = name };

@@ -18,3 +18,7 @@
 /* `thread` waits for the lookup of `name`, which has no real entry in the
  * directory `parent`. */
 bool snapdir_gives_way(uint32_t thread, uint64_t parent, const char *name);
+
+/* Whether the thread is known to be the receiving side of an rsync, and has no
+ * destination that involves `name`. */
+bool snapdir_is_rsync_receiving(uint32_t thread, const char *name);

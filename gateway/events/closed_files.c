@@ -1,6 +1,7 @@
 #include "gateway/events/closed_files.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/meta/temporary_name.h"
@@ -11,6 +12,7 @@
 #include "client/annotation/scratch_name.h"
 #include "gateway/bucket/key_walk.h"
 #include "gateway/http/text.h"
+#include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
 #include "gateway/store/history.h"
 #include "gateway/store/key.h"
@@ -19,6 +21,9 @@
 
 #define SETTLE_MS 1000
 #define BATCH_MS  200 /* of locking, before the feed is read again */
+
+/* How long a file may wait for its rename under an unlikely scratch name. */
+#define UNLIKELY_MS 5000
 
 #define UNKNOWN_PATH "?"
 
@@ -84,13 +89,36 @@ static int add(struct closed_files *files,
     file.old_path = wire_text(arrival == ARRIVAL_RENAMED ? UNKNOWN_PATH : "");
     file.is_of_command = arrival == ARRIVAL_WRITTEN;
     file.ino = ino;
+    file.time_ns = clock_real_ns();
     return open_changes_add(&files->waiting, &file);
 }
 
-static bool is_final(const char *key)
+static bool is_key(const char *key)
 {
     return strlen(key) <= S3_KEY_SIZE_MAX && key_defect(key) == NULL &&
-           !scratch_name_matches(key) && !temporary_name_is_in(key);
+           !temporary_name_is_in(key);
+}
+
+/* How long a file must stay under this key to count as final there. */
+static int64_t patience_ns(const struct closed_files *files, const char *key)
+{
+    const enum scratch_kind kind = scratch_name_kind(key);
+
+    return (kind == SCRATCH_LIKELY     ? files->day_ms
+            : kind == SCRATCH_UNLIKELY ? UNLIKELY_MS
+                                       : 0) *
+           (NS_PER_S / MS_PER_S);
+}
+
+/* A clock that has been set back must not make a file wait for ever. */
+static bool may_be_renamed(const struct closed_files *files,
+                           struct arena *arena,
+                           const Gabion__S3__OpenChange *file)
+{
+    const char *path = arena_copy(arena, file->path.data, file->path.len);
+
+    return llabs(clock_real_ns() - file->time_ns) <
+           patience_ns(files, key_of(path));
 }
 
 int closed_files_scan(struct closed_files *files,
@@ -113,8 +141,9 @@ int closed_files_scan(struct closed_files *files,
         struct arena arena = { 0 };
         const char *file = arena_printf(&arena, "%s/%s", path, entry.key);
 
-        if (S_ISREG(info->mode) && info->ctime_ns >= since_ns &&
-            !info->is_retained && is_final(key_of(file)) &&
+        if (S_ISREG(info->mode) &&
+            info->ctime_ns + patience_ns(files, key_of(file)) >= since_ns &&
+            !info->is_retained && is_key(key_of(file)) &&
             !feed_is_open(files->feed, info->ino)) {
             rc = add(files, file, info->ino,
                      info->arrived_ns >= since_ns ? ARRIVAL_RENAMED
@@ -138,7 +167,8 @@ static int on_history_entry(struct closed_files *files,
     struct arena arena = { 0 };
     uint64_t position;
 
-    if (history_name_parse_path(entry, strlen(entry), key, &position)) {
+    if (history_name_parse_path(entry, strlen(entry), key, &position) &&
+        scratch_name_kind(key) != SCRATCH_LIKELY) {
         replaced = open_changes_find(
             &files->waiting, OPEN_WRITE,
             wire_text(arena_printf(&arena, "%.*s/%s", (int)strcspn(path, "/"),
@@ -169,7 +199,7 @@ static int on_file(struct closed_files *files, const struct feed_event *event)
     if (text_starts_with(key_of(path), HISTORY_KEY)) {
         return on_history_entry(files, event);
     }
-    if (!is_final(key_of(path))) {
+    if (!is_key(key_of(path))) {
         return 0;
     }
     if (is_closed) {
@@ -183,6 +213,18 @@ static int on_file(struct closed_files *files, const struct feed_event *event)
     return event->kind == FEED_MODIFY
                ? add(files, path, event->ino, ARRIVAL_WRITTEN)
                : 0;
+}
+
+/* A file must not wait a day under a scratch name that it has lost. */
+static void forget_scratch(struct closed_files *files,
+                           const char *path,
+                           uint64_t ino)
+{
+    if (ino != 0 && scratch_name_kind(key_of(path)) == SCRATCH_LIKELY) {
+        open_changes_remove(&files->waiting,
+                            open_changes_find(&files->waiting, OPEN_WRITE,
+                                              wire_text(path), ino));
+    }
 }
 
 /* Whether its bucket had a default retention at the time of the event. */
@@ -213,6 +255,11 @@ static int on_event(void *context, const struct feed_event *event)
         files->has_gap = true;
         return 0;
     }
+    if (event->kind == FEED_MOVE) {
+        forget_scratch(files, event->from.path, event->ino);
+    }
+    forget_scratch(files, event->at.path,
+                   event->kind == FEED_DELETE ? event->ino : event->replaced);
     rc = covers_event(files, event, &is_covered);
     if (!is_covered) {
         return rc;
@@ -328,10 +375,12 @@ int closed_files_lock_due(struct closed_files *files)
         struct s3_request request = new_request(files->store, &arena);
 
         assert(oldest->stored->kind == OPEN_WRITE);
-        rc = oldest->stored->is_of_command ||
-                     feed_is_open(files->feed, oldest->stored->ino)
-                 ? 0
-                 : lock_file(&request, oldest->stored);
+        if (!oldest->stored->is_of_command &&
+            !feed_is_open(files->feed, oldest->stored->ino)) {
+            rc = may_be_renamed(files, &arena, oldest->stored)
+                     ? -EAGAIN
+                     : lock_file(&request, oldest->stored);
+        }
         arena_close(&arena);
         if (rc == 0 || rc == -ENOENT) {
             open_changes_remove(&files->waiting, oldest);
@@ -349,6 +398,7 @@ int closed_files_lock_due(struct closed_files *files)
 int closed_files_init(struct closed_files *files,
                       struct store *store,
                       const struct worker *worker,
+                      int64_t day_ms,
                       const Gabion__S3__Progress *stored)
 {
     struct feed_config config = { .cursor = stored->cursor,
@@ -360,6 +410,7 @@ int closed_files_init(struct closed_files *files,
 
     *files = (struct closed_files){ .store = store,
                                     .worker = worker,
+                                    .day_ms = day_ms,
                                     .has_gap = stored->has_gap };
     open_changes_init(&files->waiting);
     for (size_t i = 0; rc == 0 && i < stored->n_open; i++) {

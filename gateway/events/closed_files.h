@@ -13,8 +13,9 @@ struct closed_files {
     struct store *store;         /* borrowed */
     const struct worker *worker; /* borrowed: long work ends when it stops */
     struct feed *feed;           /* owned */
+    int64_t day_ms;
     /* Each is an OPEN_WRITE, with an `old_path` if a rename has brought it, and
-     * `is_of_command` until its close. */
+     * `is_of_command` until its close. Its `time_ns` is when it was added. */
     struct open_changes waiting;
     bool has_gap;  /* the caller scans the buckets, and clears this */
     bool is_dirty; /* the caller stores the progress, and clears this */
@@ -24,6 +25,7 @@ struct closed_files {
 MUST_CHECK int closed_files_init(struct closed_files *files,
                                  struct store *store,
                                  const struct worker *worker,
+                                 int64_t day_ms,
                                  const Gabion__S3__Progress *stored);
 void closed_files_close(struct closed_files *files);
 

@@ -32,6 +32,7 @@
 
 struct default_lock {
     struct store *store; /* borrowed */
+    int64_t day_ms;
     int64_t next_search_ms;
     struct log_limit warnings;
     struct worker worker;
@@ -225,7 +226,7 @@ static int follow(struct default_lock *lock, struct arena *arena)
     turn.progress_ino = progress.info.ino;
     turn.complete_ns = progress.stored->complete_ns;
     rc = closed_files_init(&turn.files, lock->store, &lock->worker,
-                           progress.stored);
+                           lock->day_ms, progress.stored);
     while (rc == 0) {
         struct arena step = { 0 };
 
@@ -278,7 +279,9 @@ static int64_t run(void *context)
     return POLL_MS;
 }
 
-int default_lock_start(struct store *store, struct default_lock **ret_lock)
+int default_lock_start(struct store *store,
+                       int64_t day_ms,
+                       struct default_lock **ret_lock)
 {
     struct default_lock *lock = calloc(1, sizeof *lock);
     int rc;
@@ -287,6 +290,7 @@ int default_lock_start(struct store *store, struct default_lock **ret_lock)
         return -ENOMEM;
     }
     lock->store = store;
+    lock->day_ms = day_ms;
     rc = worker_start(&lock->worker, "default-lock", run, lock, 0);
     if (rc != 0) {
         free(lock);

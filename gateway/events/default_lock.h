@@ -1,11 +1,12 @@
 /* The thread that gives the files of mounts their bucket's default retention.
  *
  * While any bucket has one, a single gateway follows the feed of changes. A
- * file is locked once it has been closed under a name that is no scratch name,
- * and then left alone for a second, in which its writer may set its times or
- * rename it. The place in the feed and the waiting files are stored as for a
- * webhook (progress.h), so a gateway makes up for the time in which none was
- * running. After a gap it scans the buckets. */
+ * file is locked once it has been closed, and then left alone for a second, in
+ * which its writer may set its times or rename it. Under a scratch name it has
+ * `day_ms` for that, and under an unlikely one some seconds. The place in the
+ * feed and the waiting files are stored as for a webhook (progress.h), so a
+ * gateway makes up for the time in which none was running. After a gap it scans
+ * the buckets. */
 #pragma once
 
 #include "gateway/store/bucket.h"
@@ -14,6 +15,7 @@ struct default_lock;
 
 /* `store` is borrowed until default_lock_stop(). Errors: -ENOMEM, -EAGAIN */
 MUST_CHECK int default_lock_start(struct store *store,
+                                  int64_t day_ms,
                                   struct default_lock **ret_lock);
 
 /* Wait for the thread and free it. NULL is allowed. */

@@ -220,8 +220,11 @@ static int copy_file(struct change *change,
     }
     properties.annotation = annotation_encode(&change->arena, annotation);
     rc = history_edit_publish(client, &file, name, condition, &properties);
-    return rc == 0 && gate->is_closed ? set_mtime(client, name, file.mtime_ns)
-                                      : rc;
+    if (rc != 0 || !gate->is_closed) {
+        return rc;
+    }
+    rc = set_mtime(client, name, file.mtime_ns);
+    return rc == -EPERM ? 0 : rc; /* it was locked from the start */
 }
 
 /* Encrypt a version that is older than the encryption of its key's directory.
@@ -321,14 +324,23 @@ int history_edit_update_copy(struct change *change, uint64_t ino)
 }
 
 /* Whether only its directories may keep a file from other users. The rules of
- * S3 protect an upload, and the entry of a locked file must be a link. */
+ * S3 protect an upload, and the entry of an anchored file must be a link. */
 static bool relies_on_gate(const struct object *object)
 {
     const struct fs_info *file = &object->info;
 
     return (!object->admission.is_of_s3 || file->arrived_ns != 0) &&
-           (file->mode & (S_IRWXG | S_IRWXO)) != 0 && !file->is_retained &&
-           !fs_retention_is_set(&file->retention);
+           (file->mode & (S_IRWXG | S_IRWXO)) != 0 &&
+           file->retention.anchor == 0;
+}
+
+int history_edit_is_private(const struct change *change, bool *ret_is)
+{
+    struct version_gate gate = { 0 };
+    int rc = relies_on_gate(change->current) ? get_gate(change, &gate) : 0;
+
+    *ret_is = gate.is_closed;
+    return rc;
 }
 
 int history_edit_link(struct change *change,
@@ -338,6 +350,8 @@ int history_edit_link(struct change *change,
                       bool is_at_key)
 {
     struct version_gate gate = { 0 };
+    bool is_copied = !is_at_key && object->info.is_retained &&
+                     object->info.retention.anchor == 0;
     int rc = history_edit_record_version(change, object);
 
     if (rc == 0) {
@@ -349,11 +363,12 @@ int history_edit_link(struct change *change,
     if (rc == 0 && !is_at_key && relies_on_gate(object)) {
         rc = get_gate(change, &gate);
     }
-    if (rc == 0 && !gate.is_closed) {
+    is_copied |= gate.is_closed;
+    if (rc == 0 && !is_copied) {
         rc = (is_at_key ? fs_whole_relink : fs_whole_link)(
             change->store->client, &object->info, name, condition);
     }
-    return rc == -EXDEV || (rc == 0 && gate.is_closed)
+    return rc == -EXDEV || (rc == 0 && is_copied)
                ? copy_file(change, object, &gate, name, condition)
                : rc;
 }

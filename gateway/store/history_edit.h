@@ -56,3 +56,8 @@ MUST_CHECK int history_edit_link(struct change *change,
  * listing in progress cannot miss it. */
 MUST_CHECK int history_edit_restore(struct change *change,
                                     const struct history_entry *entry);
+
+/* Find out whether only its directories keep the current file from other users,
+ * so that its entry is a copy with narrower permissions. */
+MUST_CHECK int history_edit_is_private(const struct change *change,
+                                       bool *ret_is);

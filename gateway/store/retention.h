@@ -6,8 +6,9 @@
  * filesystem to both names are pinned first, under the key's mutex.
  * gateway/lifecycle/unpin.h ends the pins.
  *
- * Where the entry is a copy, because the key is in another realm, both files
- * are retained, and the one at the key's path has no anchor. */
+ * Where the entry is a copy, because the key is in another realm or in a
+ * private directory, both files are retained, and the one at the key's path has
+ * no anchor. */
 #pragma once
 
 #include "gateway/store/put.h"

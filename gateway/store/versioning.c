@@ -487,17 +487,61 @@ static int replace_unlocked_copy(struct change *change)
     return rc != 0 ? rc : FS_CONDITION_FAILED;
 }
 
-/* The file is retained first, so that no mount removes its new entry. */
+static int retain_entry(struct change *change,
+                        const struct history_entry *entry,
+                        struct fs_retain retain)
+{
+    int rc = pin_history(change, &retain.retention.anchor);
+
+    return rc != 0 ? rc
+                   : fs_whole_retain(change->store->client, &entry->object.info,
+                                     &retain);
+}
+
+/* Give the current file its entry. If that is a copy, retain it, and take the
+ * anchor out of `retain`. Nothing keeps a file without an anchor from being
+ * replaced, so the copy is retained first. */
+static int retain_copy(struct change *change, struct fs_retain *retain)
+{
+    const uint64_t ino = change->current->info.ino;
+    const uint64_t version = change->current->version;
+    const struct history_entry *entry;
+    int rc = versioning_archive(change);
+
+    if (rc == 0 &&
+        (change->current == NULL || change->current->info.ino != ino ||
+         change->current->version != version)) {
+        return FS_CONDITION_FAILED;
+    }
+    if (rc == 0) {
+        rc = history_find(open_history(change), change->key, version, NULL,
+                          &entry);
+    }
+    if (rc != 0 || entry->object.info.ino == ino) {
+        return rc;
+    }
+    retain->retention.anchor = 0;
+    return retain_entry(change, entry, *retain);
+}
+
+/* A file whose entry is a link is retained first, so that no mount removes
+ * that entry. */
 static int retain_current(struct change *change, struct fs_retain retain)
 {
+    const struct fs_info *file = &change->current->info;
+    bool is_copied = file->is_retained && file->retention.anchor == 0;
     struct fs_name name;
     int rc = tree_find_parent(change_tree(change), change->key, &name);
 
-    if (rc == 0 && !change->current->info.is_retained) {
+    if (rc == 0 && !file->is_retained) {
         rc = replace_unlocked_copy(change);
+        rc = rc != 0 ? rc : history_edit_is_private(change, &is_copied);
     }
     if (rc == 0) {
         rc = versioning_pin(change, name.parent, &retain.retention.anchor);
+    }
+    if (rc == 0 && (is_copied || retain.retention.anchor == 0)) {
+        rc = retain_copy(change, &retain);
     }
     if (rc == 0) {
         rc = fs_whole_retain(change->store->client, &change->current->info,
@@ -549,11 +593,7 @@ int versioning_retain(struct change *change,
         change->refusal = S3_NO_SUCH_VERSION;
         return CHANGE_REFUSED;
     }
-    if (rc != 0 || entry->object.info.ino == done) {
-        return rc;
-    }
-    rc = pin_history(change, &retain.retention.anchor);
-    return rc != 0 ? rc
-                   : fs_whole_retain(change->store->client, &entry->object.info,
-                                     &retain);
+    return rc != 0 || entry->object.info.ino == done
+               ? rc
+               : retain_entry(change, entry, retain);
 }

@@ -6,7 +6,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 
 import botocore.exceptions
@@ -173,7 +172,7 @@ class Properties(webhooks.TestCase):
 
     def walk_trash(self):
         gabion("trash", "set", s3test.MOUNTED_BUCKETS, "--keep", "1d")
-        shutil.rmtree(self.path())
+        s3test.run("rm", "-r", self.path())
         gabion("trash", "restore", self.path())
         self.check_rows(UNLOCKED, "trash", "KEEP", "CONFINE")
 

@@ -5,7 +5,6 @@ import http.server
 import json
 import os
 import pathlib
-import shutil
 import subprocess
 import threading
 import time
@@ -361,7 +360,7 @@ class Backup(s3test.TestCase):
         self.command("receive", "--local", self.local / "copy", *path)
         for command in ([s3test.BUILD / "ctl/gabion", "receive", *path],
                         ["cp", "-a", self.local / "copy"]):
-            shutil.rmtree(self.directory)
+            run("rm", "-r", self.directory)
             run(*command, self.directory)
             self.assertEqual(sample_bucket.describe(self), before, command)
 

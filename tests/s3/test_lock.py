@@ -8,6 +8,7 @@ import random
 import re
 import shutil
 import subprocess
+import unittest
 
 import s3test
 from s3test import MIB, run, wait_until
@@ -209,7 +210,7 @@ class Requests(LockTestCase):
 
 class Mount(LockTestCase):
     def assertImmutable(self, path):
-        other = self.directory / "other"
+        other = self.directory / "other.tmp"
         other.write_bytes(b"other")
         for call, *arguments in [
                 (open, path, "r+b"), (os.truncate, path, 0), (os.unlink, path), (os.chmod, path, 0),
@@ -265,6 +266,50 @@ class Mount(LockTestCase):
         self.assertEqual((self.head("late")["ObjectLockRetainUntilDate"] - after(hours=1)).days, 1)
         self.assertImmutable(self.directory / "rsync/sub/file")
         self.assertNotIn("ObjectLockMode", self.head("earlier"))
+
+    def test_no_name_escapes_the_default(self):
+        self.set_default(Mode="GOVERNANCE", Days=1)
+        words, temporary = ["sediments", ".env.backup"], ["a.tmp", ".a.Ab3dE9", ".~tmp~/a"]
+        (self.directory / ".~tmp~").mkdir()
+        for key in temporary + words:
+            (self.directory / key).write_bytes(b"data")
+        self.await_default(*words)
+        for key in temporary:
+            self.assertNotIn("ObjectLockMode", self.head(key))
+
+        root = s3test.unique("/short-days")
+        with s3test.Gateway("--buckets", root, "--lifecycle-day", "2s") as gateway:
+            self.s3 = self.second = s3test.client(self.user, gateway.endpoint)
+            self.bucket = self.new_bucket()
+            self.set_default(Mode="GOVERNANCE", Days=1)
+            top = f"{os.environ['GABION_S3_MOUNT']}{root}/{self.bucket}"
+            run("cp", "-r", "--parents", *temporary, top, cwd=self.directory)
+            self.await_default(*temporary)
+
+    @unittest.skipUnless(os.getuid() == 0, "needs root")
+    def test_a_locked_version_is_as_private_as_its_directories(self):
+        def readable():
+            """By the bucket's uid, after root has looked at the same names."""
+            run("ls", "-l", self.directory / HISTORY)
+            found = subprocess.run(["grep", "-rhs", "", "."], cwd=self.directory / HISTORY,
+                                   user=4242, group=4243, extra_groups=[], text=True,
+                                   stdout=subprocess.PIPE, timeout=s3test.TIMEOUT)
+            return sorted(found.stdout.split())
+
+        self.s3 = self.second = s3test.client(s3test.other_user())
+        self.bucket = self.new_bucket()
+        self.directory = s3test.MOUNTED_BUCKETS / self.bucket
+        self.set_default(Mode="GOVERNANCE", Days=1)
+        for name, mode in ("open", 0o755), ("later", 0o755), ("private", 0o700):
+            (self.directory / name).mkdir(mode)
+            (self.directory / name / "k").write_text(f"{name}\n")
+        wait_until(lambda: len(os.listdir(self.directory / HISTORY)) == 3, "all are locked")
+        self.assertEqual(readable(), ["later", "open"])
+        (self.directory / "later").chmod(0o700)
+        self.assertEqual(readable(), ["open"])
+        version, = (entry for entry in self.versions() if entry["Key"] == "private/k")
+        with self.assertDenied():
+            self.s3.get_object(Bucket=self.bucket, **version)
 
     def test_a_file_that_a_mount_has_leased_and_open_is_locked(self):
         """The mount spreads these directories over the shards."""
@@ -347,7 +392,8 @@ class Mount(LockTestCase):
 
     def test_a_period_ends_without_a_request(self):
         def is_removed():
-            shutil.rmtree(self.directory, ignore_errors=True)
+            subprocess.run(["rm", "-rf", self.directory], capture_output=True,
+                           timeout=s3test.TIMEOUT)
             return not self.directory.exists()
 
         def put_briefly():

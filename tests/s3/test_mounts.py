@@ -4,6 +4,8 @@ import json
 import mmap
 import os
 import random
+import shutil
+import subprocess
 import unittest
 
 import s3test
@@ -143,6 +145,82 @@ class Edits(s3test.TestCase):
         (self.directory / "a").unlink()
         self.assertEqual([self.keys(), self.bodies("a")], [["z/z"], [b"1"]])
         run("rm", "-r", self.directory)
+
+    def test_rsync_prunes_a_bucket_but_not_its_history(self):
+        self.enable_versioning()
+        for key, body in ("k", b"1"), ("k", b"2"), ("a/gone", b"1"):
+            self.put(key, body)
+        upload = self.s3.create_multipart_upload(Bucket=self.bucket, Key="parts")["UploadId"]
+        source, shell = self.temporary_directory(), self.temporary_directory() / "shell"
+        shell.write_text('#!/bin/sh\nshift\nexec "$@"\n')
+        shell.chmod(0o755)
+        bodies = [b"2", b"1"]
+        for sender, receiver in ("", ""), ("host:", ""), ("", "host:"):
+            bodies.insert(0, bodies[0] + b"x")
+            (source / "k").write_bytes(bodies[0])
+            copy = self.temporary_directory()
+            for start, end in (source, self.directory), (self.directory, copy):
+                run("rsync", "-a", "--delete", "-e", shell,
+                    f"{sender}{start}/", f"{receiver}{end}/")
+            self.assertEqual([self.keys(), self.bodies("k"), self.bodies("a/gone")],
+                             [["k"], bodies, [b"1"]])
+            run("diff", "-r", self.directory, copy)
+        self.s3.abort_multipart_upload(Bucket=self.bucket, Key="parts", UploadId=upload)
+
+    def test_no_program_erases_the_history_in_passing(self):
+        def fails(command):
+            return subprocess.run(command, shell=True, cwd=self.directory, capture_output=True,
+                                  timeout=s3test.TIMEOUT).returncode != 0
+
+        self.enable_versioning()
+        other = self.temporary_directory()
+        (other / ".gabion-s3/versions").mkdir(parents=True)
+        key, bodies = "k" * 250, []
+        for command in ["find . -mindepth 1 -delete", "find . -type f -exec rm -f {} +",
+                        f"rsync -a --delete {other}/ .",
+                        "find . -type f -name '* *' -exec mv {} moved ';' && test -e moved"]:
+            bodies.insert(0, command.encode())
+            self.put(key, bodies[0])
+            self.assertTrue(fails(command), command)
+            self.assertEqual(self.bodies(key), bodies)
+        self.assertRaises(PermissionError, shutil.rmtree, self.directory)
+        run("mv", self.directory, other / "bucket")
+        self.assertFalse(self.directory.exists())
+
+    def test_a_write_through_another_link_keeps_the_version(self):
+        self.enable_versioning()
+        outside = s3test.MOUNTED_BUCKETS.parent / self.bucket
+        outside.mkdir()
+        for key in "uploaded", "noncurrent", "a/first":
+            self.put(key, b"1")
+        (self.directory / "written").write_bytes(b"1")
+        (outside / "brought").write_bytes(b"1")
+        os.link(outside / "brought", self.directory / "brought")
+        os.link(self.directory / "a/first", self.directory / "a/second")
+        for key in "uploaded", "noncurrent", "written", "a/second":
+            os.link(self.directory / key, outside / os.path.basename(key))
+        self.put("noncurrent", b"new")
+        for body in b"2", b"3":
+            for path in outside.iterdir():
+                path.write_bytes(body)
+        for key in "uploaded", "written", "brought", "a/first", "a/second":
+            self.assertEqual(self.bodies(key), [b"3", b"2", b"1"], key)
+        self.assertEqual(self.bodies("noncurrent"), [b"new", b"1"])
+
+    def test_a_renamed_directory_leaves_its_versions(self):
+        self.enable_versioning()
+        outside = s3test.MOUNTED_BUCKETS.parent / self.bucket
+        for name in "within", "out":
+            self.put(f"{name}/sub/uploaded", b"1")
+        for key in "out/written", "file", "sediments":
+            (self.directory / key).write_bytes(b"1")
+        (self.directory / "within").rename(self.directory / "other")
+        (self.directory / "out").rename(outside)
+        (self.directory / "file").rename(outside / "file")
+        (self.directory / "sediments").unlink()
+        shutil.rmtree(outside)
+        for key in "within/sub/uploaded", "out/sub/uploaded", "out/written", "file", "sediments":
+            self.assertEqual(self.bodies(key), [b"1"], key)
 
     def test_suspended_versioning_keeps_only_versions_with_an_id(self):
         self.enable_versioning()

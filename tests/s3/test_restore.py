@@ -1,7 +1,6 @@
 """Copying a bucket out of a mount and back, as root."""
 import errno
 import os
-import shutil
 import subprocess
 import unittest
 
@@ -17,7 +16,7 @@ class Restore(s3test.TestCase):
     def copy_out_and_back(self, *command):
         saved = self.temporary_directory() / "saved"
         run(*command, f"{self.directory}/", saved)
-        shutil.rmtree(self.directory)
+        run("rm", "-r", self.directory)
         run(*command, f"{saved}/", self.directory)
 
     def test_a_bucket_comes_back_whole(self):
@@ -87,7 +86,7 @@ class Restore(s3test.TestCase):
         self.assertEqual(sample_bucket.describe(self), before)
         restore = [s3test.BUILD / "ctl/gabion", "snapshot", "restore", snapshot]
         for command in restore, ["cp", "-a", saved]:
-            shutil.rmtree(self.directory)
+            run("rm", "-r", self.directory)
             run(*command, self.directory)
             self.assertEqual(sample_bucket.describe(self), before, command)
 
@@ -115,7 +114,7 @@ class Restore(s3test.TestCase):
         streams.append(send("b", "--since", "a"))
         before = sample_bucket.describe(self)
         delete_snapshots()
-        shutil.rmtree(self.directory)
+        run("rm", "-r", self.directory)
         for stream in streams:
             subprocess.check_output([gabion, "receive", self.directory], input=stream)
         self.assertEqual(sample_bucket.describe(self), before)

@@ -2,7 +2,6 @@
 import json
 import os
 import pathlib
-import shutil
 
 import s3test
 import sample_bucket
@@ -87,7 +86,7 @@ class After(Phase):
             before = sample_bucket.describe(self)
             saved = self.temporary_directory() / "saved"
             s3test.run("cp", "-a", self.directory, saved)
-            shutil.rmtree(self.directory)
+            s3test.run("rm", "-r", self.directory)
             s3test.run("cp", "-a", saved, self.directory)
             self.assertEqual(sample_bucket.describe(self), before)
 

@@ -22,6 +22,10 @@ enum column {
 /* Upper bound for the encoded size of an object extent and its object. */
 #define EXTENT_SIZE 96u
 
+/* The most elements of InodeInfo.link, and the same bound for each. */
+#define LINKS_LISTED_MAX 1024u
+#define LINK_SIZE        288u
+
 /* -------------------------------------------------------------- InodeInfo */
 
 static Gabion__InodeInfo *info_new(void)
@@ -43,6 +47,10 @@ static void info_clear(Gabion__InodeInfo *info)
     gabion__get_layout_reply__free_unpacked(info->layout, NULL);
     free(info->annotation.data);
     free(info->retention);
+    for (size_t i = 0; i < info->n_link; i++) {
+        gabion__found_name__free_unpacked(info->link[i], NULL);
+    }
+    free(info->link);
     gabion__inode_info__init(info);
     info->name = name;
 }
@@ -124,6 +132,49 @@ static int add_layout(struct meta_reader *reader,
                               inode, info->layout);
 }
 
+/* `row` has the name, or is NULL. */
+static int add_link(Gabion__InodeInfo *info, uint64_t parent, sqlite3_stmt *row)
+{
+    Gabion__FoundName *link = malloc(sizeof *link);
+
+    if (link == NULL) {
+        return -ENOMEM;
+    }
+    gabion__found_name__init(link);
+    link->parent = parent;
+    info->link[info->n_link++] = link;
+    return row != NULL ? meta_reader_copy_bytes(&link->name, row, 1) : 0;
+}
+
+/* See storaged/meta/usage/rows/parents.h. */
+static int add_links(struct meta_reader *reader,
+                     const struct meta_inode *inode,
+                     Gabion__InodeInfo *info)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc = 0;
+
+    if ((inode->flags & META_INODE_COUNTED) == 0 || reader->snapshot != 0) {
+        return 0;
+    }
+    info->link = calloc(LINKS_LISTED_MAX, sizeof(Gabion__FoundName *));
+    if (info->link == NULL) {
+        return -ENOMEM;
+    }
+    if ((inode->flags & META_INODE_IMPLIED) != 0) {
+        rc = add_link(info, inode->parent, NULL);
+    }
+    if (rc == 0) {
+        rc = meta_sql_query(
+            &reader->sql, "SELECT parent, name FROM link WHERE ino = ? LIMIT ?",
+            SQL_VALUES(inode->ino, LINKS_LISTED_MAX - 1), &rows);
+    }
+    SQL_FOR_ROWS (rows, &rc) {
+        rc = add_link(info, meta_sql_u64(rows, 0), rows);
+    }
+    return rc;
+}
+
 /* Describe the inode `ino` of this shard, which the query has led to. */
 static int inspect_inode(struct meta_reader *reader,
                          uint64_t session,
@@ -152,6 +203,9 @@ static int inspect_inode(struct meta_reader *reader,
         info->n_xattrs = inode.n_xattrs;
     }
     (void)sqlite3_reset(row);
+    if (rc == 0 && query->wants_names && S_ISREG(inode.mode)) {
+        rc = add_links(reader, &inode, info);
+    }
     if (query->writer != 0) {
         info->foreign_data_version =
             meta_inode_foreign_version(&inode.last_write, query->writer);
@@ -205,7 +259,7 @@ static int end_query(const Gabion__InspectRequest *request,
 
 static size_t estimate_size(const Gabion__InodeInfo *info)
 {
-    size_t size = info->annotation.len;
+    size_t size = info->annotation.len + info->n_link * LINK_SIZE;
 
     for (size_t i = 0; info->layout != NULL && i < info->layout->n_extent;
          i++) {

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Mounts keep S3 versions without a gateway: also one of a directory inside the bucket, and a confined
-# client's. The default retention of what they have written begins once a gateway runs again.
+# client's. One that is confined below the bucket cannot replace an upload. The default retention
+# of what they have written begins once a gateway runs again.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=1 N_SHARDS=2
@@ -51,6 +52,8 @@ done
 s3 '/home?versioning=' -X PUT -d '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
 s3 '/vault?object-lock=' -X PUT -d '<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>
     <Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>'
+add_client below --path /buckets/home/below
+s3 /home/below/a/k -X PUT -d 1
 s3 /home/k -X PUT -d 1
 s3 /home/squashed/k -X PUT -d 1
 mkdir -p "$mnt/buckets/docs/a/b"
@@ -60,6 +63,16 @@ cluster stop s3
 write_twice plain /buckets/docs/a/b
 write_twice confined /buckets/home
 write_twice squashed /buckets/home/squashed
+mount_as below /buckets/home/below "$other"
+echo 0 >"$other/a/own"
+expect_error "Operation not permitted" truncate -s 0 "$other/a/k"
+expect_error "Operation not permitted" rm "$other/a/k"
+expect_error "Operation not permitted" mv "$other/a/own" "$other/a/k"
+expect_error "Operation not permitted" mv "$other/a" "$other/b"
+cp -a "$other/a/k" "$other/a/own"
+rm "$other/a/own"
+umount "$other"
+write_twice plain /buckets/home/below/a
 echo 1 >"$vault/k"
 echo 2 >"$vault/k"
 sync "$vault/k"
@@ -67,10 +80,12 @@ sync "$vault/k"
 eval "$(cluster s3)"
 expect_versions docs a/b/k 321
 expect_versions home k 321
+expect_versions home below/a/k 321
 expect_versions home squashed/k 321
 expect_versions vault k 21
 for id in $(ids vault k); do
     wait_until 60 is_locked k "$id" || fail "the version '$(s3 "/vault/k?versionId=$id")' has no default retention"
 done
+expect_error "Operation not permitted" truncate -s 0 "$vault/k"
 expect_error "Operation not permitted" rm "$vault/k"
 check_metadata
