@@ -215,3 +215,26 @@ bool acl_allows(const uint8_t *value,
     }
     return !is_member && (mode & wanted) == wanted;
 }
+
+bool acl_denies(const uint8_t *value,
+                size_t size,
+                const struct acl_request *request,
+                uint32_t wanted)
+{
+    struct acl_request unmasked = *request;
+    bool is_named = false;
+
+    if (size == 0 || request->uid == request->file_uid) {
+        return false;
+    }
+    for (size_t i = 0; !is_named && i < n_entries(size); i++) {
+        unsigned tag = entry_tag(value, i);
+        uint32_t id = entry_id(value, i);
+
+        is_named = (tag == ACL_USER && id == request->uid) ||
+                   (tag == ACL_NAMED_GROUP &&
+                    request->is_in_group(request->context, id));
+    }
+    unmasked.file_mode |= S_IRWXG;
+    return is_named && !acl_allows(value, size, &unmasked, wanted);
+}

@@ -62,3 +62,10 @@ bool acl_allows(const uint8_t *value,
                 size_t size,
                 const struct acl_request *request,
                 uint32_t wanted);
+
+/* Whether the ACL names the user or one of its groups, and thereby withholds
+ * one of the `wanted` permissions. The mask is ignored. */
+bool acl_denies(const uint8_t *value,
+                size_t size,
+                const struct acl_request *request,
+                uint32_t wanted);

@@ -103,8 +103,9 @@ struct fs_info {
     uid_t uid;
     gid_t gid;
     uint32_t n_links;
-    uint32_t shard;  /* the shard that stores the inode */
-    uint32_t policy; /* see common/object/policy.h */
+    uint32_t shard;      /* the shard that stores the inode */
+    uint32_t policy;     /* see common/object/policy.h */
+    uint32_t file_flags; /* see common/file_flags.h */
     bool has_xattrs;
     struct fs_annotation annotation; /* owned, unless stated otherwise */
     struct fs_retention retention;
@@ -493,7 +494,7 @@ enum fs_acl_kind {
 };
 
 /* Get an ACL of the inode. The caller frees `ret_acl->data`. Costs no RPC for
- * an inode without xattrs, and a default ACL is cached with its directory. */
+ * an inode without xattrs, and a directory's ACLs are cached with it. */
 MUST_CHECK int fs_whole_get_acl(struct client *client,
                                 const struct fs_info *info,
                                 enum fs_acl_kind kind,

@@ -144,7 +144,8 @@ void name_cache_discard(struct name_cache *cache, uint64_t ino);
 /* Bytes that are cached with the attributes of a directory. */
 enum name_blob {
     NAME_BLOB_ANNOTATION,
-    /* Its reply grants no lease, so it needs a valid annotation. */
+    /* Their replies grant no lease, so they need a valid annotation. */
+    NAME_BLOB_ACCESS_ACL,
     NAME_BLOB_DEFAULT_ACL,
     NAME_BLOBS
 };

@@ -43,25 +43,26 @@ static int copy_acl(void *context, const Gabion__InodeInfo *info)
     return 0;
 }
 
-static int get_default(struct client *client,
-                       uint64_t ino,
-                       ProtobufCBinaryData *ret_value)
+static int get_of_directory(struct client *client,
+                            uint64_t ino,
+                            const char *name,
+                            enum name_blob blob,
+                            ProtobufCBinaryData *ret_value)
 {
     inode_stamp stamp;
-    int rc = name_cache_use_blob(client->names, NAME_BLOB_DEFAULT_ACL, ino,
-                                 copy_acl, ret_value);
+    int rc = name_cache_use_blob(client->names, blob, ino, copy_acl, ret_value);
 
     if (rc != -ENODATA) {
         return rc;
     }
     stamp = inode_table_now(client->inodes);
-    rc = fetch(client, ino, ACL_XATTR_DEFAULT, ret_value);
+    rc = fetch(client, ino, name, ret_value);
     if (rc == 0) {
         Gabion__Attr attr = { .ino = ino };
         const Gabion__InodeInfo info = { .attr = &attr,
                                          .annotation = *ret_value };
 
-        name_cache_put_blob(client->names, NAME_BLOB_DEFAULT_ACL, &info, stamp);
+        name_cache_put_blob(client->names, blob, &info, stamp);
     }
     return rc;
 }
@@ -71,13 +72,17 @@ int fs_whole_get_acl(struct client *client,
                      enum fs_acl_kind kind,
                      struct fs_acl *ret_acl)
 {
+    const bool is_default = kind == FS_ACL_DEFAULT;
+    const char *name = is_default ? ACL_XATTR_DEFAULT : ACL_XATTR_ACCESS;
+    const enum name_blob blob =
+        is_default ? NAME_BLOB_DEFAULT_ACL : NAME_BLOB_ACCESS_ACL;
     ProtobufCBinaryData value = { 0 };
     int rc = 0;
 
     if (info->has_xattrs) {
-        rc = kind == FS_ACL_DEFAULT
-                 ? get_default(client, info->ino, &value)
-                 : fetch(client, info->ino, ACL_XATTR_ACCESS, &value);
+        rc = S_ISDIR(info->mode)
+                 ? get_of_directory(client, info->ino, name, blob, &value)
+                 : fetch(client, info->ino, name, &value);
     }
     *ret_acl = (struct fs_acl){ value.data, value.len };
     return rc;

@@ -70,6 +70,7 @@ struct fs_info whole_info(const struct client *client,
         .is_retained = attr->is_retained,
         .loose_pin = attr->loose_pin,
         .attr_version = attr->attr_version,
+        .file_flags = attr->file_flags,
         .has_xattrs = attr->has_xattrs,
         .annotation = { from->annotation.data, from->annotation.len },
     };

@@ -67,16 +67,35 @@ static enum s3_error check_expected_owner(struct s3_request *request,
     return S3_OK;
 }
 
-/* Refuse a change of a key in a directory that is barred to the user. */
-static enum s3_error check_directories(struct s3_request *request,
-                                       const struct bucket *bucket,
-                                       const char *key)
+/* Translate a result of admission.h. */
+static enum s3_error admit(struct s3_request *request, int rc)
 {
-    struct admission_view view = admission_view_of(request, bucket);
-    int rc = admission_find_bar(&view, key);
+    if (rc == -ESTALE) {
+        return S3_SLOW_DOWN;
+    }
+    return rc == ADMISSION_REFUSED || rc == -EPERM
+               ? s3_refuse(request, "file-mode", S3_ACCESS_DENIED)
+               : s3_fail_errno(request, rc);
+}
 
-    return rc > 0 ? s3_refuse(request, "file-mode", S3_ACCESS_DENIED)
-                  : s3_fail_errno(request, rc);
+/* Refuse a change of a key in the request's bucket if a mount would. */
+static enum s3_error check_key(struct s3_request *request,
+                               const char *key,
+                               bool is_final)
+{
+    struct admission_view view = admission_view_of(request, request->bucket);
+
+    return admit(request, admission_check_key(&view, key, is_final));
+}
+
+/* Whether the operation writes or deletes its key, or prepares that. */
+static bool changes_key(const struct s3_request *request)
+{
+    const struct action *action = action_of(request->operation, false);
+
+    return request->key != NULL && action != NULL &&
+           (request->operation == S3_OP_DELETE_OBJECT ||
+            strcmp(action->name, "s3:PutObject") == 0);
 }
 
 /* ---------------------------------------------------------- whole requests */
@@ -126,11 +145,16 @@ static enum s3_error check_new_bucket(struct s3_request *request)
 static enum s3_error check_path(struct s3_request *request,
                                 const struct bucket *bucket)
 {
+    const struct action *action = action_of(request->operation, false);
+    const struct admission_view view = admission_view_of(request, bucket);
+    bool lists = action != NULL && action->scope == ACTION_ON_LISTING;
     enum s3_error error = owner_check_path(request, bucket);
 
-    return error == S3_ACCESS_DENIED
-               ? s3_refuse(request, "replaced-path", error)
-               : error;
+    if (error == S3_ACCESS_DENIED) {
+        return s3_refuse(request, "replaced-path", error);
+    }
+    return error != S3_OK ? error
+                          : admit(request, admission_enter(&view, lists));
 }
 
 /* Whether DeleteObjects could succeed for some key, which is all that can be
@@ -219,12 +243,11 @@ static enum s3_error check_rules(struct s3_request *request)
 
 enum s3_error access_authorize(struct s3_request *request)
 {
-    const struct action *action = action_of(request->operation, false);
     enum s3_error error = check_rules(request);
 
-    if (error == S3_OK && action != NULL && action->scope == ACTION_ON_KEY &&
-        request->key != NULL) {
-        error = check_directories(request, request->bucket, request->key);
+    if (error == S3_OK && changes_key(request)) {
+        error = check_key(request, request->key,
+                          request->operation == S3_OP_DELETE_OBJECT);
     }
     return error;
 }
@@ -244,7 +267,12 @@ enum s3_error access_explain(struct s3_request *request,
         return access_lists_all_buckets(request) ? S3_OK : refuse(request);
     }
     error = check_rules(request);
-    return error == S3_OK && request->key != NULL ? check(&query) : error;
+    if (error == S3_OK && request->key != NULL) {
+        error = check(&query);
+    }
+    return error == S3_OK && changes_key(request)
+               ? check_key(request, request->key, true)
+               : error;
 }
 
 struct bucket_change {
@@ -336,14 +364,18 @@ enum s3_error access_check_file(struct s3_request *request,
                                 struct object *object)
 {
     struct admission_view view = admission_view_of(request, name.bucket);
+    const enum s3_operation operation = request->operation;
+    bool sets_tags = operation == S3_OP_PUT_OBJECT_TAGGING ||
+                     operation == S3_OP_DELETE_OBJECT_TAGGING;
+    bool is_right_of_owner = operation == S3_OP_PUT_OBJECT_ACL ||
+                             operation == S3_OP_PUT_OBJECT_RETENTION ||
+                             operation == S3_OP_PUT_OBJECT_LEGAL_HOLD;
     int rc = admission_apply(&view, name.key, object);
 
-    if (rc == -ESTALE) {
-        return S3_SLOW_DOWN;
+    if (rc == 0 && (sets_tags || is_right_of_owner)) {
+        rc = admission_check_record(&view, name.key, object, is_right_of_owner);
     }
-    return rc == ADMISSION_REFUSED
-               ? s3_refuse(request, "file-mode", S3_ACCESS_DENIED)
-               : s3_fail_errno(request, rc);
+    return admit(request, rc);
 }
 
 typedef enum s3_error lookup_cb(struct s3_request *request,
@@ -486,8 +518,7 @@ enum s3_error access_check_delete(struct s3_request *request,
 
     query.operation = S3_OP_DELETE_OBJECT;
     error = check(&query);
-    return error != S3_OK ? error
-                          : check_directories(request, name.bucket, name.key);
+    return error != S3_OK ? error : check_key(request, name.key, true);
 }
 
 enum s3_error access_check_upload(struct s3_request *request,
@@ -604,11 +635,19 @@ enum s3_error access_new_object(struct s3_request *request, struct put *put)
     put->mode = s3_acl_file_mode(put->record->acl);
     put->uid = user != NULL ? user->uid : request->bucket->info.uid;
     put->gid = user != NULL ? user->gid : request->bucket->info.gid;
-    error = check_new_object(request, put);
-    /* access_authorize() has seen every key but that of a form. */
-    return error == S3_OK && request->operation == S3_OP_POST_OBJECT
-               ? check_directories(request, request->bucket, put->key)
-               : error;
+    return check_new_object(request, put);
+}
+
+enum s3_error access_commit(struct s3_request *request,
+                            struct put *put,
+                            struct object *ret_object)
+{
+    enum s3_error error = check_key(request, put->key, true);
+
+    if (error == S3_OK) {
+        error = s3_acl_mark_bucket(request, put->record->acl);
+    }
+    return error != S3_OK ? error : put_commit(request, put, ret_object);
 }
 
 Gabion__S3__Bucket *access_default_bucket(struct arena *arena)

@@ -28,7 +28,7 @@ MUST_CHECK enum s3_error access_explain(struct s3_request *request,
                                         const Gabion__S3__Object *record);
 
 /* Apply admission.h to an object of object_stat() before access_explain(): void
- * its ACL if that has ended, and refuse it if a mount would.
+ * its ACL if that has ended, and refuse the request if a mount would.
  * Errors: S3_SLOW_DOWN it has been moved or removed meanwhile */
 MUST_CHECK enum s3_error access_check_file(struct s3_request *request,
                                            struct object_name name,
@@ -90,6 +90,12 @@ MUST_CHECK enum s3_error access_check_upload(struct s3_request *request,
  *         S3_ACCESS_CONTROL_LIST_NOT_SUPPORTED */
 MUST_CHECK enum s3_error access_new_object(struct s3_request *request,
                                            struct put *put);
+
+/* Call put_commit() if a mount allows that now. A client can delay its upload
+ * until another user's file has the key. */
+MUST_CHECK enum s3_error access_commit(struct s3_request *request,
+                                       struct put *put,
+                                       struct object *ret_object);
 
 /* The settings with which a bucket begins: they block all public access. */
 Gabion__S3__Bucket *access_default_bucket(struct arena *arena);

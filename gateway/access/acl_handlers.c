@@ -223,7 +223,7 @@ static enum s3_error set_object_acl(struct s3_request *request,
     }
     object_admit(request->arena, request->bucket, object->record,
                  object->info.mode, object->info.uid);
-    return error;
+    return error != S3_OK ? error : s3_acl_mark_bucket(request, acl);
 }
 
 enum s3_error handle_put_object_acl(struct s3_request *request)

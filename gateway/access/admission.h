@@ -15,9 +15,21 @@
  * A4. A1 does not hold for a user who cannot search a directory that a mount
  *     has closed, or a private one into which it has moved the file. The mode
  *     that the gateway would give to the directory does not count as either.
+ * A5. A user is refused if a named entry of a POSIX ACL denies it to read the
+ *     file, or to search one of its directories, including the bucket's.
+ * A6. A key changes only if the user or the bucket's uid could rename a file to
+ *     its path, or remove it. The exception is a directory that is as Gabion
+ *     has made it for an S3 user. There, the rules of S3 alone decide on the
+ *     files of A1, and on new keys unless the directory has been moved.
+ * A7. The record of a file changes only if one of the two may write to it, or
+ *     A1 holds and it has lost no permission to write. For its ACL and its
+ *     lock, owning it suffices.
  *
  * Only those who could chmod a file, or whom S3 allows it for an upload under
  * A1, admit it by setting its ACL, unless everyone can read it already.
+ *
+ * A grant does not return when a mount undoes the change that has ended it: see
+ * client/api/fs_grants.h.
  *
  * A record of release 0.6.0 or older has no admission, and a copy of a bucket
  * that a mount has created cannot be recognized. Such a file counts as being in
@@ -64,9 +76,29 @@ struct admission_view admission_view_of(const struct s3_request *request,
 struct admission_view admission_view_of_owner(struct client *client,
                                               const struct bucket *bucket);
 
-/* Apply A1 and A2 to an object that was looked up: remove the grants that have
- * ended from its record, and the owner too if it is of another bucket.
- * Errors: ADMISSION_REFUSED; -ESTALE it has been moved or removed meanwhile */
+/* Apply A5 to the bucket's directory. Errors: ADMISSION_REFUSED */
+MUST_CHECK int admission_enter(const struct admission_view *view, bool lists);
+
+/* Apply A3, A5 and A6 to a change of a key, which may be invalid. Unless the
+ * check `is_final`, it passes if that depends on the present file, and then
+ * normally costs no RPC.
+ * Errors: ADMISSION_REFUSED; -EPERM it is the folder of a protected directory
+ */
+MUST_CHECK int admission_check_key(struct admission_view *view,
+                                   const char *key,
+                                   bool is_final);
+
+/* Apply A7 to an object that has passed admission_apply().
+ * Errors: as above, and -ESTALE as there */
+MUST_CHECK int admission_check_record(struct admission_view *view,
+                                      const char *key,
+                                      const struct object *object,
+                                      bool is_right_of_owner);
+
+/* Apply A1, A2, A4 and A5 to an object that was looked up: remove the grants
+ * that have ended from its record, and the owner too if it is of another
+ * bucket. Errors: ADMISSION_REFUSED; -ESTALE it has been moved or removed
+ * meanwhile */
 MUST_CHECK int admission_apply(struct admission_view *view,
                                const char *key,
                                struct object *object);

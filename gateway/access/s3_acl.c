@@ -207,3 +207,21 @@ mode_t s3_acl_bucket_mode(const Gabion__S3__Acl *acl)
     return 0700 | (grants_to_all(acl, PERMISSION_READ) ? 0055 : 0) |
            (grants_to_all(acl, PERMISSION_WRITE) ? 0033 : 0);
 }
+
+static enum s3_error keep_settings(struct s3_request *request,
+                                   struct bucket *bucket,
+                                   void *context)
+{
+    (void)request;
+    (void)bucket;
+    (void)context;
+    return S3_OK;
+}
+
+enum s3_error s3_acl_mark_bucket(struct s3_request *request,
+                                 const Gabion__S3__Acl *acl)
+{
+    return acl->n_grant > 0 && request->bucket->settings->created_ns == 0
+               ? bucket_update(request, keep_settings, NULL)
+               : S3_OK;
+}

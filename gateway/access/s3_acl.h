@@ -49,3 +49,9 @@ bool s3_acl_shares_with_others(const Gabion__S3__Acl *acl);
  * and for the group and others what the ACL grants to all users. */
 mode_t s3_acl_file_mode(const Gabion__S3__Acl *acl);
 mode_t s3_acl_bucket_mode(const Gabion__S3__Acl *acl);
+
+/* Call before an object of the request's bucket gets this ACL. If that has
+ * grants, ensure that the bucket has settings, by which mounts recognize it
+ * (client/api/fs_grants.h). Errors: those of bucket_update() */
+MUST_CHECK enum s3_error s3_acl_mark_bucket(struct s3_request *request,
+                                            const Gabion__S3__Acl *acl);

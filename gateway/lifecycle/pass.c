@@ -9,6 +9,7 @@
 #include "common/log.h"
 #include "common/object/policy.h"
 
+#include "gateway/access/admission.h"
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/bucket/page.h"
 #include "gateway/bucket/upload_dirs.h"
@@ -141,7 +142,7 @@ static enum s3_error count(struct pass *pass,
     case S3_PRECONDITION_FAILED: /* not due, or changed meanwhile */
     case S3_NO_SUCH_KEY:
     case S3_NO_SUCH_VERSION:
-    case S3_ACCESS_DENIED: /* locked */
+    case S3_ACCESS_DENIED: /* locked, or protected on a mount */
         return S3_OK;
     case S3_NO_SUCH_BUCKET:
     case S3_NO_SUCH_LIFECYCLE_CONFIGURATION:
@@ -158,6 +159,17 @@ static enum s3_error count(struct pass *pass,
 }
 
 /* ----------------------------------------------------------------- objects */
+
+/* A rule deletes no current object that the bucket's owner could not. */
+static enum s3_error check_owner(struct s3_request *request, const char *key)
+{
+    struct admission_view view =
+        admission_view_of_owner(request->store->client, request->bucket);
+    int rc = admission_check_key(&view, key, true);
+
+    return rc == ADMISSION_REFUSED ? S3_ACCESS_DENIED
+                                   : s3_fail_errno(request, rc);
+}
 
 /* Errors: S3_PRECONDITION_FAILED it is not due */
 static enum s3_error delete_if_due(const struct pass *pass,
@@ -189,6 +201,9 @@ static enum s3_error delete_if_due(const struct pass *pass,
         return S3_PRECONDITION_FAILED;
     }
     deletion.error = check_rules(pass, request);
+    if (deletion.error == S3_OK && subject.kind == EXPIRATION_CURRENT) {
+        deletion.error = check_owner(request, subject.key);
+    }
     delete_objects(request, &deletion, 1);
     return deletion.error;
 }

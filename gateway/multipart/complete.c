@@ -11,6 +11,7 @@
 
 #include "common/log.h"
 
+#include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
 #include "gateway/bucket/page.h"
 #include "gateway/multipart/handlers.h"
@@ -163,7 +164,7 @@ static enum s3_error make_object(struct completion *completion,
 
         error = assemble(completion, upload, &put);
         if (error == S3_OK) {
-            return put_commit(request, &put, &completion->object);
+            return access_commit(request, &put, &completion->object);
         }
     }
     return error;

@@ -174,7 +174,7 @@ enum s3_error handle_copy_object(struct s3_request *request)
         error = copy_content(request, &copy);
     }
     if (error == S3_OK) {
-        error = put_commit(request, &copy.put, &object);
+        error = access_commit(request, &copy.put, &object);
     }
     metadata_withdraw_version(request);
     if (error != S3_OK) {

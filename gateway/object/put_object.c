@@ -2,6 +2,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
 #include "gateway/object/body.h"
 #include "gateway/object/expiration.h"
@@ -27,7 +28,7 @@ static enum s3_error upload(struct s3_request *request,
         error = body_receive(request, &put);
     }
     if (error == S3_OK) {
-        error = put_commit(request, &put, ret_object);
+        error = access_commit(request, &put, ret_object);
     }
     if (error != S3_OK) {
         return error;

@@ -265,6 +265,8 @@ START_TEST(the_first_matching_class_decides_on_a_search)
         ck_assert(acl_allows(value, size, &request, S_IXOTH) ==
                   cases[i].with_acl);
         ck_assert(acl_allows(NULL, 0, &request, S_IXOTH) == cases[i].without);
+        ck_assert(acl_denies(value, size, &request, S_IXOTH) ==
+                  (cases[i].uid == 11));
     }
 }
 END_TEST
