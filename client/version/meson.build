@@ -1,4 +1,5 @@
 client_sources += files(
+  'grants.c',
   'version_copy.c',
   'version_guard.c',
   'version_key.c',

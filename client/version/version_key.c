@@ -91,6 +91,33 @@ static int examine(struct client *client,
     return rc;
 }
 
+int version_key_find_bucket(struct client *client,
+                            uint64_t directory,
+                            uint64_t hint,
+                            uint64_t *ret_bucket)
+{
+    *ret_bucket = 0;
+    if (!version_key_is_possible(client, hint)) {
+        return 0;
+    }
+    for (unsigned i = 0; i < DEPTH_MAX && directory != FILESYSTEM_ROOT; i++) {
+        enum bucket_kind kind;
+        Gabion__Attr attr;
+        int rc = examine(client, directory, &kind, &attr);
+
+        if (rc != 0 || kind != BUCKET_NONE) {
+            *ret_bucket = rc == 0 ? directory : 0;
+            return rc == -ENOENT || rc == -ESTALE ? 0 : rc;
+        }
+        if (attr.parent == 0 ||
+            ino_realm(attr.parent) != ino_realm(directory)) {
+            break;
+        }
+        directory = attr.parent;
+    }
+    return 0;
+}
+
 static void note_directory(struct version_key *key, const Gabion__Attr *attr)
 {
     key->has_moved |= attr->arrived_ns != 0;

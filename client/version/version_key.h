@@ -40,3 +40,12 @@ MUST_CHECK int version_key_find(struct client *client,
 MUST_CHECK int version_key_descend(struct version_key *key,
                                    const struct fs_info *directory,
                                    const char *name);
+
+
+/* Get the nearest bucket at or above a directory in its realm, or 0. The result
+ * is 0 without an RPC if no annotation was seen at or above the inode `hint`.
+ */
+MUST_CHECK int version_key_find_bucket(struct client *client,
+                                       uint64_t directory,
+                                       uint64_t hint,
+                                       uint64_t *ret_bucket);

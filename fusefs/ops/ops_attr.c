@@ -7,6 +7,7 @@
 #include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/ops.h"
 
+#include "client/api/fs_grants.h"
 #include "client/api/fs_outage.h"
 #include "client/api/fs_versions.h"
 
@@ -136,7 +137,7 @@ static void serve_setattr(const void *argument)
     rc = truncates && set.file == NULL
              ? fs_versions_keep(caller.client, request->ino, set.size == 0)
              : 0;
-    rc = rc != 0 ? rc : fs_setattr(&caller, request->ino, &set, &attr);
+    rc = rc != 0 ? rc : fs_grants_setattr(&caller, request->ino, &set, &attr);
     if (truncates && (rc != 0 || request->is_alias)) {
         fs_cache_miss_truncation(caller.client, request->ino);
     }

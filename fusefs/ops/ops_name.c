@@ -10,6 +10,7 @@
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/snapdir.h"
 
+#include "client/api/fs_grants.h"
 #include "client/api/fs_known.h"
 #include "client/api/fs_versions.h"
 
@@ -277,14 +278,14 @@ void ops_rename(fuse_req_t req,
                 unsigned flags)
 {
     struct fs_caller caller = ops_begin_caller(req);
+    const struct fs_name from = { ops_ino(caller.client, parent), name };
+    const struct fs_name to = { ops_ino(caller.client, new_parent), new_name };
     int rc;
 
     caller.renames_in_alias = alias_is(parent) || alias_is(new_parent);
     rc = ops_is_snapshot(req, parent) || ops_is_snapshot(req, new_parent)
              ? -EROFS
-             : fs_versions_rename(&caller, ops_ino(caller.client, parent), name,
-                                  ops_ino(caller.client, new_parent), new_name,
-                                  flags);
+             : fs_grants_rename(&caller, from, to, flags);
 
     if (note_change(req, parent, name, rc) ==
         0) { /* a directory has a new ctime */

@@ -4,14 +4,14 @@
 . "$(dirname "$0")/../mount/lib.sh"
 short_form_cluster 1 2
 
-# s3 SETTINGS METHOD PATH: send a signed request without a body, and print the status.
+# s3 SETTINGS METHOD PATH [OPTION...]: send a signed request without a body, and print the status.
 s3() (
     eval "$1"
     curl -q -sS --noproxy '*' -m 120 -o /dev/null -w '%{http_code}' --aws-sigv4 aws:amz:any:s3 \
-        -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -X "$2" -H 'Content-Length: 0' "$AWS_ENDPOINT_URL$3"
+        -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -X "$2" -H 'Content-Length: 0' "$AWS_ENDPOINT_URL$3" "${@:4}"
 )
 
-# gives STATUS SETTINGS METHOD PATH
+# gives STATUS SETTINGS METHOD PATH [OPTION...]
 gives() {
     [ "$(s3 "${@:2}")" = "$1" ]
 }
@@ -56,6 +56,21 @@ gives 200 "$web" PUT /www/key && gives 200 "$app" PUT /app && gives 200 "$app" P
 owners=$(stat -c %u:%g:%a "$mnt"/buckets/{www,app}{,/key} | xargs)
 [ "$owners" = "65535:65535:700 65535:65535:600 65535:65535:700 65535:65535:600" ] || fail "owners and modes: $owners"
 gives 403 "$app" GET /www/key && gives 403 "$app" PUT /www/other || fail "the shared uid owns a bucket"
+
+# A squashed client cannot end grants, so it must copy their objects out of a bucket.
+gives 200 "$dev" PUT /bucket/shared/key -H 'x-amz-grant-read: id=app' && gives 200 "$dev" PUT /bucket/private/key ||
+    fail "cannot store objects"
+mkdir "$mnt/out" "$work/squashed"
+chmod 777 "$mnt"/{out,buckets/bucket{,/shared,/private}}
+add_client squashed --squash root
+mount_as squashed / "$work/squashed"
+move_out() {
+    perl -e 'rename $ARGV[0], $ARGV[1] or die "$!\n"' "$work"/squashed/{buckets/bucket,out}/"$1"
+}
+expect_error "cross-device" move_out shared
+move_out private
+umount "$work/squashed"
+gives 200 "$app" GET /bucket/shared/key || fail "a refused move has ended a grant"
 
 cluster down
 [ -z "$(cluster pids)" ] || fail "down left processes running"

@@ -1,5 +1,6 @@
 """Authorization: ACLs, policies, the public access block, ownership, and a user's limits."""
 import hashlib
+import http.client
 import json
 import os
 import subprocess
@@ -591,7 +592,7 @@ class Mounts(AccessTestCase):
                 with self.subTest(key):
                     self.s3.put_object(Bucket=source.name, Key=key, Body=b"secret")
                     (source / moved).rename(self.directory / moved)
-                    (self.directory / key).parent.chmod(0o755)
+                    (self.directory / key).parent.chmod(0o777)
                     self.assertEqual(self.statuses(key, user=self.other_user), [403])
                     way(self.directory / key)
                     if moved != key:
@@ -655,7 +656,7 @@ class Mounts(AccessTestCase):
 
     def test_closing_a_directory_ends_the_grants_below_it(self):
         self.enable_versioning()
-        (self.directory / "made").mkdir()
+        s3test.run("install", "-d", "-o4242", self.directory / "made")
         for name, uid, mode, statuses in [
                 ("zero", 7, 0, [403, 403]), ("own", 4242, 0o700, [403, 200]),
                 ("made", 4242, 0o700, [403, 200]), ("search", 4242, 0o711, [200, 200])]:
@@ -704,9 +705,10 @@ class Mounts(AccessTestCase):
     def test_an_acl_widens_no_file_of_another_uid(self):
         self.publish_all()
         for key, uid, mode, replies, anonymous, new_mode in [
-                ("group", 0, 0o640, [200, 403, 403], 403, 0o640),
-                ("given", 0, 0o640, [200, 403, 403], 403, 0o640),
-                ("public", 0, 0o644, [200, 200, 200], 200, 0o644),
+                ("group", 0, 0o660, [200, 403, 403], 403, 0o660),
+                ("given", 0, 0o660, [200, 403, 403], 403, 0o660),
+                ("read-only", 0, 0o644, [403, 403, 403], 200, 0o644),
+                ("public", 0, 0o664, [200, 200, 200], 200, 0o664),
                 ("own", 4242, 0o640, [200, 200, 200], 200, 0o644)]:
             with self.subTest(key):
                 path = self.directory / key
@@ -741,6 +743,182 @@ class Mounts(AccessTestCase):
         os.chown(self.directory / "given", 7, 7)
         for user in None, self.other_user:
             self.assertEqual(self.statuses("kept", "closed", "given", user=user), [200, 403, 403])
+
+    def test_a_grant_does_not_return_when_a_change_is_undone(self):
+        def move(name, place):
+            (self.directory / name).rename(place / "away").rename(self.directory / name)
+
+        outside = s3test.MOUNTED_BUCKETS.parent / s3test.unique("outside")
+        outside.mkdir()
+        made = s3test.unique("test")
+        s3test.run("install", "-d", "-o4242", s3test.MOUNTED_BUCKETS / made)
+        for self.bucket in self.bucket, made:
+            self.directory = s3test.MOUNTED_BUCKETS / self.bucket
+            keys = ["file", "tree/", "tree/k", "tree/a/b/k", "closed", "stays/k", "stays/moved"]
+            for key in keys:
+                self.other.put_object(Bucket=self.bucket, Key=key, ACL="public-read")
+            move("stays/moved", self.directory)
+            move("stays", self.directory / "tree")
+            with self.assertRaises(OSError):
+                (self.directory / "stays").rename(s3test.MOUNTED_BUCKETS)
+            move("file", outside)
+            move("tree", self.source[1])
+            for mode in 0o600, 0o644:
+                (self.directory / "closed").chmod(mode)
+            (self.directory / "stays/k").chmod(0o444)
+            self.assertEqual(self.statuses(*keys), [403] * 5 + [200] * 2)
+            self.assertEqual(self.statuses(*keys, user=self.other_user), [200] * 7)
+            self.other.put_object_acl(Bucket=self.bucket, Key="file", ACL="public-read")
+            self.assertEqual(self.statuses("file"), [200])
+
+    def test_a_named_entry_of_a_posix_acl_ends_a_grant(self):
+        user = s3test.new_user("--owner", "5000:5001")
+        self.other.put_bucket_acl(Bucket=self.bucket, ACL="public-read-write")
+        self.write(self.other, "a/k", ACL="public-read")
+        for name, entry, read, listing, write in [
+                ("a/k", "u:5000:-", 403, 200, 200), ("a/k", "g:5001:w", 403, 200, 200),
+                ("a/k", "u:7:-", 200, 200, 200), ("a", "u:5000:rw", 403, 200, 403),
+                ("a", "g:5001:-", 403, 200, 403), ("a", "u:5000:rx", 200, 200, 200),
+                (".", "u:5000:-", 403, 403, 403), (".", "u:5000:x", 200, 403, 200)]:
+            with self.subTest(name=name, entry=entry):
+                s3test.run("setfacl", "-m", entry, self.directory / name)
+                statuses = [*self.statuses("a/k", "", user=user),
+                            self.send("PUT", "a/new", user=user), *self.statuses("a/k")]
+                s3test.run("setfacl", "-b", self.directory / name)
+                self.assertEqual(statuses, [read, listing, write, 200])
+
+    def send(self, method, target, headers=None, body=b"", user=None):
+        """The status of a request, by default of the bucket's owner."""
+        return s3test.request(method, f"/{self.bucket}/{target}", headers, body,
+                              user or self.other_user).status
+
+    def test_a_change_needs_the_owners_permission_on_a_mount(self):
+        def succeed(*requests):
+            return {self.send(*request) < 300 for request in requests}
+
+        self.write(self.other, "source")
+        copy = {"x-amz-copy-source": f"{self.bucket}/source"}
+        self.addCleanup(s3test.run, "chattr", "-R", "-ia", self.directory)
+        # The directory d and its file d/k belong to 7, and have the modes 755 and 644.
+        for number, (command, creates, replaces, edits) in enumerate([
+                ("true", False, False, False), ("chmod 777 d", True, True, False),
+                ("chmod 666 d/k", False, False, True), ("chown -R 4242 d", True, True, True),
+                ("chmod 1777 d", True, False, False),
+                ("chmod 1777 d; chown 4242 d/k", True, True, True),
+                ("chmod 1777 d; chown 4242 d", True, True, False),
+                ("chgrp -R 4243 d; chmod -R g+w d", True, True, True),
+                ("setfacl -Rm u:4242:rwx d", True, True, True),
+                ("chmod -R 777 d; setfacl -Rm u:4242:rx d", False, False, False),
+                ("chown 4242 d; chmod 555 d", False, False, False),
+                ("chown -R 4242 .; chmod 600 .", False, False, False),
+                ("chown -R 4242 d; chattr +i d", False, False, True),
+                ("chown -R 4242 d; chattr +a d", True, False, True),
+                ("chown -R 4242 d; chattr +i d/k", True, False, False),
+                ("chown -R 4242 d; chattr +a d/k", True, False, False)]):
+            with self.subTest(command):
+                top, d = self.directory / str(number), f"{number}/d"
+                (top / "d").mkdir(parents=True)
+                (top / "d/k").write_bytes(b"old")
+                upload = dict(Bucket=self.bucket, Key=f"{d}/parts")
+                os.chown(top / "d", 4242, 0)
+                upload["UploadId"] = self.other.create_multipart_upload(**upload)["UploadId"]
+                etag = self.other.upload_part(**upload, PartNumber=1)["ETag"]
+                s3test.run("sh", "-c", f"chown -R 7:7 d; {command}", cwd=top)
+                parts = ("<CompleteMultipartUpload><Part><PartNumber>1</PartNumber>"
+                         f"<ETag>{etag}</ETag></Part></CompleteMultipartUpload>").encode()
+                self.assertEqual(succeed(
+                    ("PUT", f"{d}/k?tagging", {}, b"<Tagging><TagSet/></Tagging>"),
+                    ("DELETE", f"{d}/k?tagging"),
+                    ("PUT", f"{d}/k?acl", {"x-amz-acl": "private"})), {edits})
+                self.assertEqual(succeed(
+                    ("PUT", f"{d}/new"), ("PUT", f"{d}/sub/new"), ("PUT", f"{d}/folder/"),
+                    ("PUT", f"{d}/copy", copy),
+                    ("POST", f"{d}/parts?uploadId={upload['UploadId']}", {}, parts)), {creates})
+                self.assertEqual(succeed(("PUT", f"{d}/k"), ("PUT", f"{d}/k", copy),
+                                         ("DELETE", f"{d}/k")), {replaces})
+                result = self.other.delete_objects(Bucket=self.bucket,
+                                                   Delete={"Objects": [{"Key": f"{d}/k"}]})
+                self.assertEqual(["Deleted" in result, (top / "d/k").exists()],
+                                 [replaces, not replaces])
+                if not creates:
+                    self.other.abort_multipart_upload(**upload)
+
+    def test_a_mount_can_protect_what_was_uploaded(self):
+        tags = {}, b"<Tagging><TagSet/></Tagging>"
+        for key in "file", "folder/", "tree/k":
+            self.send("PUT", key)
+        s3test.run("chmod", "a-w", "file", "tree", cwd=self.directory)
+        s3test.run("chattr", "+i", self.directory / "folder")
+        self.addCleanup(s3test.run, "chattr", "-i", self.directory / "folder")
+        requests = [("PUT", "file?tagging", *tags), ("PUT", "tree/k"), ("DELETE", "tree/k"),
+                    ("PUT", "folder/"), ("DELETE", "folder/"), ("PUT", "folder/?tagging", *tags)]
+        self.assertEqual([self.send(*request) for request in requests], [403] * 6)
+
+    def test_a_slow_upload_replaces_no_file_in_a_sticky_directory(self):
+        s3test.run("install", "-d", "-m1777", self.directory / "tmp")
+        target = f"/{self.bucket}/tmp/k"
+        headers = s3test.sign(self.other_user, "PUT", s3test.ENDPOINT + target, {}, b"new")
+        connection = http.client.HTTPConnection(s3test.ENDPOINT.partition("//")[2],
+                                                timeout=s3test.TIMEOUT)
+        self.addCleanup(connection.close)
+        connection.request("PUT", target,
+                           headers=headers | {"Content-Length": "3", "Expect": "100-continue"})
+        self.assertIn(b" 100 ", connection.sock.recv(1000))
+        (self.directory / "tmp/k").write_bytes(b"root's")
+        connection.send(b"new")
+        self.assertEqual([connection.getresponse().status, (self.directory / "tmp/k").read_bytes()],
+                         [403, b"root's"])
+
+    def test_a_lifecycle_rule_deletes_nothing_that_the_owner_could_not(self):
+        (self.directory / "a").mkdir()
+        (self.directory / "a/k").touch()
+        self.write(self.other, "z")
+        self.other.put_bucket_lifecycle_configuration(Bucket=self.bucket, LifecycleConfiguration={
+            "Rules": [{"Status": "Enabled", "Filter": {}, "Expiration": {"Date": "2020-01-01"}}]})
+        s3test.wait_until(lambda: not (self.directory / "z").exists(), "the last key has expired")
+        self.assertTrue((self.directory / "a/k").exists())
+
+    def test_the_uploads_of_several_uids_follow_the_rules_of_s3(self):
+        def check(*keys):
+            for key in keys:
+                self.assertEqual([
+                    self.send("PUT", f"{key}?tagging", {}, b"<Tagging><TagSet/></Tagging>"),
+                    self.send("PUT", f"{key}.new"), self.send("PUT", f"{key}.new/k"),
+                    self.send("DELETE", key)], [200, 200, 409, 204], key)
+
+        user = s3test.new_user("--owner", "5000:5001")
+        confined = s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}/home")
+        self.other.put_bucket_acl(Bucket=self.bucket, GrantWrite=f"id={user.name}")
+        (self.directory / "acl").mkdir()
+        os.chown(self.directory / "acl", 4242, 4243)
+        s3test.run("setfacl", "-dm", "u:7:rx,o::-", self.directory / "acl")
+        keys = ["k", "a/b/k", "acl/a/b/k"]
+        for key in *keys, "moved/a/k":
+            self.assertEqual(self.send("PUT", key, user=user), 200)
+        self.assertEqual(self.send("PUT", "home/a/k", user=confined), 200)
+        copy = s3test.unique("test")
+        s3test.run("rsync", "-aXA", f"{self.directory}/", s3test.MOUNTED_BUCKETS / copy)
+        check(*keys, "home/a/k")
+
+        for name in "a/b/file", "home/file":
+            (self.directory / name).touch()
+            self.assertEqual([self.send("PUT", name), self.send("DELETE", name)], [403, 403])
+        (self.directory / "moved").rename(self.directory / "here")
+        self.assertEqual([self.send("PUT", "here/a/new"), self.send("DELETE", "here/a/k")],
+                         [403, 204])
+        self.bucket = copy
+        check(*keys)
+
+    def test_a_tree_that_root_has_made_a_bucket_can_be_changed(self):
+        for uid in 0, 7:
+            self.bucket = s3test.unique("test")
+            top = s3test.MOUNTED_BUCKETS / self.bucket
+            (top / "a").mkdir(parents=True)
+            (top / "a/k").touch()
+            s3test.run("chown", "-R", uid, top)
+            user = s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}")
+            self.assertEqual([self.send(*request, user=user) for request in [
+                ("DELETE", "a/k?tagging"), ("PUT", "a/new"), ("DELETE", "a/k")]], [204, 200, 204])
 
 
 class Limits(AccessTestCase):

@@ -1,0 +1,212 @@
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/array.h"
+#include "common/log.h"
+#include "common/memory/arena.h"
+#include "proto/annotation.pb-c.h"
+
+#include "client/api/fs_grants.h"
+#include "client/api/fs_versions.h"
+#include "client/fs/fs_impl.h"
+#include "client/version/version_key.h"
+
+#define ATTEMPTS_MAX 10u
+#define READ_ALL     (S_IRUSR | S_IRGRP | S_IROTH)
+
+/* Errors: FS_CONDITION_FAILED; -EXDEV as for fs_grants_rename() */
+static int remove_grants(struct client *client, const struct fs_info *info)
+{
+    struct arena arena = { 0 };
+    const Gabion__S3__Annotation *annotation =
+        arena_unpack(&arena, &gabion__s3__annotation__descriptor,
+                     info->annotation.data, info->annotation.size);
+    Gabion__S3__Acl *acl = annotation != NULL && annotation->object != NULL
+                               ? annotation->object->acl
+                               : NULL;
+    int rc = 0;
+
+    if (acl != NULL && acl->n_grant > 0) {
+        struct fs_annotate change = { .expected = info->annotation };
+        uint8_t *data;
+
+        acl->n_grant = 0;
+        acl->explicit_grants = false;
+        data = arena_reserve(
+            &arena, gabion__s3__annotation__get_packed_size(annotation));
+        change.properties.annotation = (struct fs_annotation){
+            data, gabion__s3__annotation__pack(annotation, data)
+        };
+        rc = client->is_squashed
+                 ? -EXDEV
+                 : fs_whole_annotate(client, info->ino, &change);
+    }
+    arena_close(&arena);
+    return rc;
+}
+
+/* A protected file keeps its record. */
+static int end_inode(struct client *client, const struct fs_info *seen)
+{
+    int rc = remove_grants(client, seen);
+
+    for (unsigned i = 0; i < ATTEMPTS_MAX && rc == FS_CONDITION_FAILED; i++) {
+        struct fs_info info;
+
+        rc = fs_whole_stat(client, seen->ino, &info);
+        rc = rc != 0 ? rc : remove_grants(client, &info);
+        fs_info_clear(&info);
+    }
+    return rc == -ENOENT || rc == -EPERM ? 0 : rc;
+}
+
+/* The inodes that remain to be visited. */
+struct pending {
+    uint64_t *inos; /* owned */
+    size_t n_inos;
+};
+
+static int push(struct pending *pending, uint64_t ino)
+{
+    int rc = ARRAY_GROW(&pending->inos, pending->n_inos);
+
+    if (rc == 0) {
+        pending->inos[pending->n_inos++] = ino;
+    }
+    return rc;
+}
+
+static int end_entries(struct client *client,
+                       uint64_t directory,
+                       struct pending *pending)
+{
+    char from[NAME_MAX + 2] = "";
+    const struct fs_list_query query = { .directory = directory,
+                                         .from = from,
+                                         .limit = FS_LIST_LIMIT_MAX };
+    bool is_end = false;
+    int rc = 0;
+
+    while (rc == 0 && !is_end) {
+        struct fs_listing page;
+
+        rc = fs_whole_list(client, &query, &page);
+        for (size_t i = 0; rc == 0 && i < page.n_entries; i++) {
+            const struct fs_info *info = &page.entries[i].info;
+
+            (void)snprintf(from, sizeof from, "%s\x01", page.entries[i].name);
+            rc = S_ISDIR(info->mode) ? push(pending, info->ino)
+                                     : end_inode(client, info);
+        }
+        is_end = page.is_end;
+        fs_listing_clear(&page);
+    }
+    return rc;
+}
+
+/* End the grants of an inode, and of all below it. */
+static int end_tree(struct client *client, uint64_t ino)
+{
+    struct pending pending = { 0 };
+    int rc = push(&pending, ino);
+
+    while ((rc == 0 || rc == -ENOENT) && pending.n_inos > 0) {
+        struct fs_info info;
+
+        rc = fs_whole_stat(client, pending.inos[--pending.n_inos], &info);
+        rc = rc != 0 ? rc : end_inode(client, &info);
+        if (rc == 0 && S_ISDIR(info.mode)) {
+            rc = end_entries(client, info.ino, &pending);
+        }
+        fs_info_clear(&info);
+    }
+    free(pending.inos);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static void end_after_change(struct client *client, uint64_t ino)
+{
+    int rc = ino != 0 && !client->is_squashed ? end_tree(client, ino) : 0;
+
+    if (rc != 0) {
+        log_warn("cannot remove ended S3 grants ino=%" PRIu64 " error=\"%s\"",
+                 ino, err_text(rc));
+    }
+}
+
+/* Get the inode of a name if a move to `directory` takes it out of a bucket,
+ * and otherwise 0. Errors: -EXDEV as for fs_grants_rename() */
+static int find_leaving(struct client *client,
+                        struct fs_name name,
+                        uint64_t directory,
+                        uint64_t *ret_ino)
+{
+    uint64_t ino = inode_name_find(client->inodes, name.parent, name.name);
+    uint64_t hint = ino != 0 ? ino : name.parent;
+    uint64_t from = 0, to = 0;
+    struct fs_info info;
+    int rc = version_key_find_bucket(client, name.parent, hint, &from);
+
+    *ret_ino = 0;
+    if (rc == 0 && from != 0) {
+        rc = version_key_find_bucket(client, directory, hint, &to);
+    }
+    if (rc != 0 || from == to) {
+        return rc;
+    }
+    rc = fs_whole_lookup(client, name, &info);
+    *ret_ino = info.ino;
+    fs_info_clear(&info);
+    if (rc == 0 && client->is_squashed) {
+        rc = end_tree(client, *ret_ino);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int fs_grants_rename(const struct fs_caller *caller,
+                     struct fs_name from,
+                     struct fs_name to,
+                     unsigned flags)
+{
+    struct client *client = caller->client;
+    uint64_t moved = 0, exchanged = 0;
+    int rc = 0;
+
+    if (from.parent != to.parent) {
+        rc = find_leaving(client, from, to.parent, &moved);
+        if (rc == 0 && (flags & RENAME_EXCHANGE) != 0) {
+            rc = find_leaving(client, to, from.parent, &exchanged);
+        }
+    }
+    if (rc == 0) {
+        rc = fs_versions_rename(caller, from.parent, from.name, to.parent,
+                                to.name, flags);
+    }
+    if (rc == 0) {
+        end_after_change(client, moved);
+        end_after_change(client, exchanged);
+    }
+    return rc;
+}
+
+int fs_grants_setattr(const struct fs_caller *caller,
+                      uint64_t ino,
+                      const struct fs_setattr *set,
+                      struct fs_attr *ret_attr)
+{
+    struct inode *inode = (set->valid & FS_SET_MODE) != 0
+                              ? inode_find(caller->client->inodes, ino)
+                              : NULL;
+    const Gabion__Attr before =
+        inode != NULL ? inode_last_attr(inode) : (Gabion__Attr){ 0 };
+    int rc = fs_setattr(caller, ino, set, ret_attr);
+
+    inode_put(inode);
+    if (rc == 0 && before.has_annotation && S_ISREG(before.mode) &&
+        (before.mode & ~ret_attr->stat.st_mode & READ_ALL) != 0) {
+        end_after_change(caller->client, ino);
+    }
+    return rc;
+}
