@@ -422,16 +422,18 @@ def concerns(statement, request):
 
 def find_note(notes, statements, labels, request):
     """The note that explains why only Gabion refuses the request, or None."""
+    def denies(action):
+        return any(statement["Effect"] == "Deny" and concerns(statement, Request(action, "", ""))
+                   for label in labels for statement in statements.get(label, []))
+
     is_anonymous = any(label.startswith("bucket ") for label in labels)
     may_have_tags = request.headers.keys() & {"x-amz-tagging", "x-amz-copy-source"}
     general = {
         "a missing key gets 403": request.target.endswith("missing"),
         "cannot create a bucket": request.actions == "CreateBucket" and is_anonymous,
         "reading an ACL needs its own action": request.target.endswith("?acl"),
-        "a Deny of s3:PutObjectTagging also refuses": may_have_tags and any(
-            statement["Effect"] == "Deny" and concerns(statement,
-                                                       Request("PutObjectTagging", "", ""))
-            for label in labels for statement in statements.get(label, []))}
+        "a Deny of s3:PutObjectTagging also refuses": may_have_tags and denies("PutObjectTagging"),
+        "a Deny of s3:ListAllMyBuckets": request.target == "/" and denies("ListAllMyBuckets")}
     for note in notes:
         subject, _, text = note.partition(": ")
         label, _, number = subject.partition(", statement ")

@@ -543,6 +543,8 @@ static const char *const differences[] = {
     "root user: the export lacks its key pair, and the settings for LDAP and "
     "OpenID",
     "all users: ListBuckets returns an empty list where MinIO refuses it",
+    "all users: a Deny of s3:ListAllMyBuckets refuses ListBuckets, where MinIO "
+    "lists the buckets that the user may use",
     "all users: a missing key gets 403, or 404 if the user may list it",
     "all users: an anonymous request cannot create a bucket",
     "all users: reading an ACL needs its own action instead of "
