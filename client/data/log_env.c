@@ -38,14 +38,14 @@ static void report_narrow(const struct log_env *wide,
         write_outage_effect(wide->objio, &wide->policy, &why) ==
             OUTAGE_NARROWS) {
         policy_print(policy->k, policy->m, code);
-        log_warn("too few nodes are reachable, new data has a narrower code "
-                 "until they return code=%s %s",
+        log_warn("nodes are unreachable or full, new data has a narrower code "
+                 "until they recover code=%s %s",
                  code, why.text);
     }
 }
 
-/* The cluster ends the spilling too if the cold tier lacks nodes, but objects
- * that were begun before that would wait for those nodes. */
+/* The cluster ends the spilling too if the cold tier lacks nodes or space, but
+ * objects that were begun before that would fail. */
 static const struct log_env *choose_tier(const struct log_env *env)
 {
     return env->policy.is_spilled &&

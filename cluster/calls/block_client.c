@@ -8,6 +8,7 @@
 #include <sys/queue.h>
 
 #include "cluster/calls/damage_reports.h"
+#include "cluster/map/cluster_space.h"
 #include "cluster/map/topology.h"
 #include "cluster/validate/validate.h"
 #include "common/checksum.h"
@@ -51,7 +52,7 @@ struct block_client {
     uint64_t cluster;               /* its id */
     bool is_background;             /* no application waits for its transfers */
     struct damage_reports *reports; /* owned; NULL: disabled */
-    _Atomic int64_t average_us[BLOCK_SYNC + 1]; /* of all nodes, by type */
+    _Atomic int64_t average_us[BLOCK_ROOM + 1]; /* of all nodes, by type */
     struct job_local key;                       /* the thread's block_queue */
     pthread_mutex_t lock;    /* guards what follows, and the queues' links */
     bool is_prepared;        /* see block_client_prepare() */
@@ -182,7 +183,8 @@ static void note_call(const struct transfer *transfer, int rc)
 
     note_latency(transfer, rc);
     if (rc == -ETIMEDOUT || rc == -ECANCELED) {
-        if (transfer->op->type != BLOCK_SYNC) {
+        if (transfer->op->type == BLOCK_PUT ||
+            transfer->op->type == BLOCK_GET) {
             note_silence(node, transfer->begin_ms);
         }
     } else if (rc == 0 &&
@@ -243,6 +245,17 @@ static int take_sync(struct block_op *op, const ProtobufCMessage *message)
 
     op->result_instance = reply->instance;
     return reply_error(op, reply->error, reply->detail);
+}
+
+/* A node counts as full unless the largest block would fit. */
+static int take_room(struct block_op *op, const ProtobufCMessage *message)
+{
+    const Gabion__NodeStatsReply *reply = (const void *)message;
+
+    if (reply->error != 0) {
+        return reply_error(op, reply->error, reply->detail);
+    }
+    return reply->available < 2 * CLUSTER_SPACE_FULL_BYTES ? -ENOSPC : 0;
 }
 
 /* The payload size of a valid GET reply: the requested range, widened to whole
@@ -378,6 +391,8 @@ static void transfer_done(struct rpc_call *call)
         op->rc = take_put(op, call->reply);
     } else if (op->type == BLOCK_GET) {
         op->rc = take_get(op, call);
+    } else if (op->type == BLOCK_ROOM) {
+        op->rc = take_room(op, call->reply);
     } else {
         op->rc = take_sync(op, call->reply);
     }
@@ -486,6 +501,18 @@ static void start_sync(struct block_queue *queue, struct transfer *transfer)
     rpc_call_start(queue->rpc, transfer->node->peer, call);
 }
 
+static void start_room(struct block_queue *queue, struct transfer *transfer)
+{
+    struct rpc_call *call = &transfer->call;
+    Gabion__NodeStatsRequest request =
+        NODE_STATS_REQUEST(.cluster = queue->client->cluster);
+
+    call->method = &rpc_block_node_stats;
+    call->lane = RPC_CONTROL;
+    call->request = &request.base;
+    rpc_call_start(queue->rpc, transfer->node->peer, call);
+}
+
 /* Queue a failed op, so that client_wait() runs its callback. */
 static void fail_later(struct block_queue *queue, struct block_op *op, int rc)
 {
@@ -530,6 +557,9 @@ static void client_start(struct block_io *io,
         break;
     case BLOCK_SYNC:
         start_sync(queue, transfer);
+        break;
+    case BLOCK_ROOM:
+        start_room(queue, transfer);
         break;
     }
 }

@@ -121,8 +121,8 @@ static enum writes_state to_state(size_t n_failing, size_t n)
     return n_failing < n ? WRITES_SOME_FAIL : WRITES_FAIL;
 }
 
-/* A stripe needs min_write nodes of its partition, including the spares. Only
- * nodes that are down narrow its code; full ones do not. */
+/* A stripe needs min_write nodes of its partition, including the spares, that
+ * are up and not full. With fewer, its code may be narrowed. */
 static enum writes_state assess_table(const struct cluster_status *status,
                                       uint32_t policy,
                                       struct disks_status *disks)
@@ -143,20 +143,20 @@ static enum writes_state assess_table(const struct cluster_status *status,
         return WRITES_OK;
     }
     for (uint32_t row = 0; row < n_lists; row++, list += width) {
-        uint32_t n_up = 0;
+        uint32_t n_takers = 0;
         uint32_t n_full = 0;
 
-        for (uint32_t i = 0; i < width && n_up - n_full < min_write; i++) {
+        for (uint32_t i = 0; i < width && n_takers < min_write; i++) {
             const struct node_status *node = status_node(status, list[i]);
 
-            n_up += node->up;
+            n_takers += node->up && !is_data_full(node);
             n_full += is_data_full(node);
         }
-        if (n_up - n_full < write_needs_blocks(status->map, policy, n_up)) {
+        if (n_takers < write_needs_blocks(status->map, policy, n_takers)) {
             n_failing++;
             disks->lacks_space |= n_full > 0;
         } else {
-            disks->is_narrow |= n_up < min_write;
+            disks->is_narrow |= n_takers < min_write;
         }
     }
     return to_state(n_failing, n_lists);

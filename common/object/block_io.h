@@ -23,6 +23,7 @@ enum block_op_type {
     BLOCK_PUT,  /* store a block */
     BLOCK_GET,  /* read a range of a block */
     BLOCK_SYNC, /* make all earlier puts of the node durable */
+    BLOCK_ROOM, /* store nothing, but fail with -ENOSPC if the node is full */
 };
 
 /* One transfer. The caller allocates and zeroes it, sets the fields up to

@@ -42,6 +42,7 @@ struct sync {
     uint32_t failed;      /* nodes whose SYNC failed in this round */
     uint32_t restarted;   /* nodes that restarted since the puts */
     int rc;               /* the last failure */
+    struct node_faults faults;
     struct block_op ops[PLACEMENT_WIDTH_MAX];
 };
 
@@ -147,6 +148,7 @@ static void sync_done(struct block_op *op)
 
     assert(sync->running & 1u << node);
     sync->running &= ~(1u << node);
+    write_outage_note(&sync->faults, node, op->rc);
     if (op->rc == 0) {
         note_synced(sync, node, op->result_instance);
         recent_syncs_add(&sync->writer->objio->syncs,
@@ -472,7 +474,7 @@ static void use_spares(struct sync *sync)
 static int check_outage(const struct sync *sync, bool has_timed_out)
 {
     return sync->failed != 0 && !is_enough(sync->writer)
-               ? write_outage_examine(sync->writer, has_timed_out)
+               ? write_outage_examine(sync->writer, sync->faults, has_timed_out)
                : 0;
 }
 
@@ -590,6 +592,7 @@ static int sync_writer(struct object_writer *writer, bool is_patient)
     sync.straggler_ms = INT64_MAX;
     sync.running = 0;
     sync.restarted = 0;
+    sync.faults = (struct node_faults){ 0 };
     sync.rc = -ETIMEDOUT;
     if (sync.queue == NULL) {
         return -ENOMEM;

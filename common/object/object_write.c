@@ -53,11 +53,11 @@ struct put {
     int64_t straggler_ms; /* when the remaining puts are cancelled */
     uint32_t stored;      /* blocks */
     uint32_t running;     /* blocks */
-    uint32_t full;        /* blocks whose last failure was ENOSPC */
     uint32_t taken;       /* spares that hold or are being sent a block */
     uint32_t failed;      /* nodes that failed in this round */
     bool lacks_nodes;     /* counted in the objio's n_waiting */
-    int rc;               /* the last failure */
+    int rc;               /* the last failure other than ENOSPC, or 0 */
+    struct node_faults faults;
     uint64_t instances[EC_BLOCKS_MAX]; /* of the nodes that stored */
     uint8_t nodes[EC_BLOCKS_MAX];      /* index of the node last tried */
     uint8_t spares[EC_BLOCKS_MAX];     /* see vacate_spares() */
@@ -177,21 +177,20 @@ static void put_done(struct block_op *op)
 
     assert(put->running & bit);
     put->running &= ~bit;
+    write_outage_note(&put->faults, node, op->rc);
     if (put->stored & bit) {
         end_move(put, op);
         return;
     }
     if (op->rc == 0) {
         put->stored |= bit;
-        put->full &= ~bit;
         put->instances[op->key.index] = op->result_instance;
         OBJIO_COUNT(put->writer->objio, blocks_put);
         return;
     }
     put->failed |= 1u << node;
     put->taken &= ~(1u << node);
-    put->full = op->rc == -ENOSPC ? put->full | bit : put->full & ~bit;
-    put->rc = op->rc;
+    put->rc = op->rc != -ENOSPC ? op->rc : put->rc;
 }
 
 static void start_put(struct put *put, uint32_t index, uint32_t node)
@@ -430,17 +429,14 @@ static int64_t wait_for_puts(struct put *put, int64_t now_ms)
     return now_ms;
 }
 
-/* Too many nodes are full for min_write, whatever the others do. */
-static bool is_full(const struct put *put)
-{
-    uint32_t n_possible = put->writer->n_blocks - count_bits(put->full);
-
-    return n_possible < write_quorum_get(put->writer);
-}
-
+/* The error at the deadline. If full nodes were the cause, write_outage.h would
+ * have ended the put, so the failures of other nodes come first. */
 static int put_error(const struct put *put)
 {
-    return put->full != 0 ? -ENOSPC : object_writer_error(put->rc);
+    if (put->rc != 0) {
+        return object_writer_error(put->rc);
+    }
+    return put->faults.full != 0 ? -ENOSPC : -ETIMEDOUT;
 }
 
 /* Send the blocks on spares to their assigned nodes, if those have returned.
@@ -466,7 +462,6 @@ static int64_t next_round(struct put *put, int64_t now_ms)
     (void)io->wait(io, put->queue,
                    earlier(now_ms + put->pause_ms, put->deadline_ms));
     put->pause_ms = objio_next_backoff(put->pause_ms);
-    put->full = 0;
     allow_all(put);
     if (clock_mono_ms() < put->deadline_ms) {
         vacate_spares(put);
@@ -545,14 +540,14 @@ static int store(struct put *put)
             return 0;
         } else if (put->writer->is_cancelled) {
             return -ECANCELED;
-        } else if (!is_full(put) &&
-                   (rc = write_outage_examine(
-                        put->writer, now_ms >= put->deadline_ms)) != 0) {
+        } else if ((rc = write_outage_examine(put->writer, put->faults,
+                                              now_ms >= put->deadline_ms)) !=
+                   0) {
             break;
         } else if (now_ms >= put->deadline_ms &&
                    objio_must_retry(put->writer->objio, put_error(put))) {
             put->deadline_ms = now_ms + put->writer->objio->config.timeout_ms;
-        } else if (is_full(put) || now_ms >= put->deadline_ms) {
+        } else if (now_ms >= put->deadline_ms) {
             return put_error(put);
         } else {
             now_ms = next_round(put, now_ms);
@@ -582,7 +577,6 @@ static int put_stripe(struct object_writer *writer,
     put.straggler_ms = INT64_MAX;
     put.retry_ms = INT64_MAX;
     put.resort_ms = INT64_MAX;
-    put.rc = -ETIMEDOUT;
     put.checksums =
         malloc((size_t)put.n_units * writer->n_blocks * sizeof *put.checksums);
     if (put.queue == NULL || put.checksums == NULL) {

@@ -192,8 +192,8 @@ void object_writer_join_stream(struct object_writer *writer, uint64_t stream);
  * Errors: -EIO     Fewer than min_write blocks were stored (also -ETIMEDOUT,
  *                  -EHOSTUNREACH). The caller may retry with the same bytes.
  *         -ENOSPC  Fewer than min_write blocks were stored because nodes are
- *                  full; the caller may retry. Returned immediately if no
- *                  unreachable node could change the outcome.
+ *                  full; the caller may retry. write_outage.h specifies how
+ *                  soon.
  *         -ERR_TOO_WIDE  See write_outage.h.
  *         -EINVAL  `length` is 0 or above k * unit, or the stripe is beyond
  *                  OBJECT_SIZE_MAX.

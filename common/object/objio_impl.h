@@ -37,6 +37,7 @@ struct objio {
     bool is_throttled;           /* atomic: see objio_set_throttled() */
     _Atomic bool is_waived;      /* see write_quorum_waive() */
     _Atomic bool may_narrow;     /* see write_outage_allow_narrowing() */
+    bool ignores_full;           /* see write_outage_ignore_full() */
     pthread_mutex_t outage_lock; /* guards outages; before place_lock */
     struct write_outage outages[DISK_CLASSES];
     /* Moving averages of how long healthy stripe reads take, atomic: of at most

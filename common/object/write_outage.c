@@ -12,102 +12,152 @@
 #include "common/object/write_quorum.h"
 #include "common/thread/lock_guard.h"
 
-/* Nodes that restart, or return one after the other, get this long before a
- * code is chosen for the others. */
+/* Nodes that restart, or that return or fill up one after the other, get this
+ * long before a code is chosen for the others. */
 #define STEADY_MS 1000
 
-/* A call to a node that is known to be unreachable fails at once. A node whose
- * probe takes longer therefore counts as up, and the next put decides. */
-#define PROBE_MS        100
+/* How long probes are waited for. A node whose probe takes longer keeps its
+ * last state. A whole list gets less time, because a write has just tried it.
+ */
+#define EXAMINE_MS 100
+#define PROBE_MS   1000
+
+/* The pause between probes. It grows with the time that they take, since a
+ * writer waits for them. Nodes may stay full for weeks. */
 #define PROBE_PERIOD_MS 200
+#define FULL_PERIOD_MS  1000
+#define PAUSE_FACTOR    4
+
+/* A disk may refuse blocks although it reports free space. After a refusal,
+ * such reports are ignored for this long. */
+#define REFUSED_MS 3000
 
 /* After this long without a probe, the nodes may have returned and failed
  * again, so writes wait for them again. */
 #define FORGET_MS 600000
 
-struct node_list {
-    uint32_t ids[PLACEMENT_WIDTH_MAX];
-    uint32_t n;
-};
+#define NODES_TEXT_SIZE (PLACEMENT_WIDTH_MAX * sizeof ",4294967295")
+
+/* ----------------------------------------------------------------- counting */
+
+void write_outage_note(struct node_faults *faults, uint32_t index, int rc)
+{
+    uint32_t bit = 1u << index;
+
+    if (rc == 0 || rc == -EHOSTUNREACH || rc == -ENOSPC) {
+        faults->down = (faults->down & ~bit) | (rc == -EHOSTUNREACH ? bit : 0);
+        faults->full = (faults->full & ~bit) | (rc == -ENOSPC ? bit : 0);
+    }
+}
+
+static uint32_t count_takers(const struct outage_nodes *nodes)
+{
+    assert((nodes->faults.down & nodes->faults.full) == 0);
+    return nodes->n - count_bits(nodes->faults.down | nodes->faults.full);
+}
+
+/* Take over the faults that `known` has for the nodes of the list. */
+static void copy_faults(struct outage_nodes *list,
+                        const struct outage_nodes *known)
+{
+    for (uint32_t i = 0; i < list->n; i++) {
+        for (uint32_t j = 0; j < known->n; j++) {
+            if (list->ids[i] != known->ids[j]) {
+                continue;
+            }
+            if ((known->faults.down & 1u << j) != 0) {
+                write_outage_note(&list->faults, i, -EHOSTUNREACH);
+            } else if ((known->faults.full & 1u << j) != 0) {
+                write_outage_note(&list->faults, i, -ENOSPC);
+            }
+        }
+    }
+}
+
+/* The object's list in the newest placement, with the faults of `known`. */
+static struct outage_nodes list_of(struct objio *objio,
+                                   const struct object_id *id,
+                                   const struct outage_nodes *known)
+{
+    struct placement *placement = objio_take_place(objio).placement;
+    struct outage_nodes list = { .n = placement_n_listed(placement, id) };
+
+    memcpy(list.ids, placement_nodes(placement, id), list.n * sizeof *list.ids);
+    placement_unref(placement);
+    copy_faults(&list, known);
+    return list;
+}
+
+/* The fewest takers with which the writer, or a narrower one, succeeds. */
+static uint32_t count_fewest(const struct object_writer *writer)
+{
+    uint32_t quorum = write_quorum_get(writer);
+    bool may_narrow = writer->objio->may_narrow && !writer->objio->ignores_full;
+
+    for (uint32_t n = 1; may_narrow && n < quorum; n++) {
+        struct objio_policy narrow = writer->policy;
+
+        if (policy_narrow(&narrow, n)) {
+            return n;
+        }
+    }
+    return quorum;
+}
 
 /* ------------------------------------------------------------------- probes */
 
 struct probes {
     struct block_op ops[PLACEMENT_WIDTH_MAX];
-    uint32_t n_running;
+    uint32_t running;
 };
 
 static void probe_done(struct block_op *op)
 {
     struct probes *probes = op->context;
+    uint32_t bit = 1u << (op - probes->ops);
 
-    assert(probes->n_running > 0);
-    probes->n_running--;
-    op->context = NULL;
+    assert((probes->running & bit) != 0);
+    probes->running &= ~bit;
 }
 
-/* Keep those of the nodes that are unreachable. */
-static void probe(struct block_io *io, struct node_list *nodes)
+/* Update the faults of the nodes in `mask` that reply or fail in time. */
+static void probe(const struct objio *objio,
+                  struct outage_nodes *nodes,
+                  uint32_t mask,
+                  int64_t until_ms)
 {
+    struct block_io *io = objio->config.io;
     struct block_queue *queue = io->queue(io);
-    int64_t until_ms = clock_mono_ms() + PROBE_MS;
-    uint32_t n = queue != NULL ? nodes->n : 0;
-    struct probes probes = { .n_running = n };
+    struct probes probes = { .running = queue != NULL ? mask : 0 };
     struct block_op *ops = probes.ops;
 
-    for (uint32_t i = 0; i < n; i++) {
-        ops[i] = (struct block_op){ .type = BLOCK_SYNC,
+    mask = probes.running;
+    for (uint32_t i = 0; i < nodes->n; i++) {
+        ops[i] = (struct block_op){ .type = BLOCK_ROOM,
                                     .node = nodes->ids[i],
                                     .deadline_ms = until_ms + RETRY_MS_MAX,
                                     .done = probe_done,
                                     .context = &probes };
-        io->start(io, queue, &ops[i]);
+        if ((mask & 1u << i) != 0) {
+            io->start(io, queue, &ops[i]);
+        }
     }
-    while (probes.n_running > 0 && clock_mono_ms() < until_ms) {
+    while (probes.running != 0 && clock_mono_ms() < until_ms) {
         (void)io->wait(io, queue, until_ms);
     }
-    for (uint32_t i = 0; i < n; i++) {
-        if (ops[i].context != NULL) {
+    for (uint32_t i = 0; i < nodes->n; i++) {
+        if ((probes.running & 1u << i) != 0) {
             io->cancel(io, &ops[i]);
+        } else if ((mask & 1u << i) != 0) {
+            write_outage_note(&nodes->faults, i, ops[i].rc);
         }
     }
-    while (probes.n_running > 0) {
+    while (probes.running != 0) {
         (void)io->wait(io, queue, clock_mono_ms() + RETRY_MS_MAX);
     }
-    nodes->n = 0;
-    for (uint32_t i = 0; i < n; i++) {
-        assert(ops[i].context == NULL); /* it has completed */
-        if (ops[i].rc == -EHOSTUNREACH) {
-            nodes->ids[nodes->n++] = ops[i].node;
-        }
+    if (objio->ignores_full) {
+        nodes->faults.full = 0;
     }
-}
-
-/* The object's list in the newest placement. */
-static struct node_list list_of(struct objio *objio, const struct object_id *id)
-{
-    struct placement *placement = objio_take_place(objio).placement;
-    struct node_list list = { .n = placement_n_listed(placement, id) };
-
-    memcpy(list.ids, placement_nodes(placement, id), list.n * sizeof *list.ids);
-    placement_unref(placement);
-    return list;
-}
-
-static uint32_t count_up(struct objio *objio,
-                         const struct object_id *id,
-                         const uint32_t *down,
-                         uint32_t n_down)
-{
-    const struct node_list list = list_of(objio, id);
-    uint32_t n_up = list.n;
-
-    for (uint32_t i = 0; i < list.n; i++) {
-        for (uint32_t j = 0; j < n_down; j++) {
-            n_up -= list.ids[i] == down[j];
-        }
-    }
-    return n_up;
 }
 
 /* --------------------------------------------------------------- the record */
@@ -118,101 +168,124 @@ static struct write_outage *outage_of(struct objio *objio, uint32_t disk_class)
     return &objio->outages[disk_class];
 }
 
+/* `nodes` is the result of probes that began at `begin_ms`. */
 static void update_locked(struct objio *objio,
                           struct write_outage *outage,
-                          const struct node_list *down)
+                          const struct outage_nodes *nodes,
+                          int64_t begin_ms)
 {
-    uint32_t n_up = count_up(objio, &outage->id, down->ids, down->n);
+    const struct outage_nodes list = list_of(objio, &outage->id, nodes);
+    uint32_t n_takers = count_takers(&list);
+    int64_t now_ms = clock_mono_ms();
 
-    memcpy(outage->down, down->ids, down->n * sizeof *down->ids);
-    outage->n_down = down->n;
-    outage->probed_ms = clock_mono_ms();
-    if (n_up != outage->n_up) {
-        outage->n_up = n_up;
-        outage->changed_ms = outage->probed_ms;
+    outage->nodes = *nodes;
+    outage->probe_ms =
+        now_ms + MAX(nodes->faults.down != 0 ? PROBE_PERIOD_MS : FULL_PERIOD_MS,
+                     PAUSE_FACTOR * MIN(now_ms - begin_ms, PROBE_MS));
+    if (n_takers != outage->n_takers) {
+        outage->n_takers = n_takers;
+        outage->changed_ms = now_ms;
     }
-    if (n_up >= outage->n_needed) {
+    if (n_takers >= outage->n_needed) {
         outage->n_needed = 0;
     }
 }
 
-/* If a probe of the nodes that are down is due, make it the caller's. */
+/* If a probe of the faulty nodes is due, make it the caller's. */
 static bool take_probe(struct objio *objio,
                        struct write_outage *outage,
-                       int64_t period_ms,
-                       struct node_list *ret_down)
+                       bool is_forced,
+                       struct outage_nodes *ret_nodes)
 {
     int64_t now_ms = clock_mono_ms();
 
     LOCK_GUARD(&objio->outage_lock);
-    if (now_ms - outage->probed_ms < period_ms) {
+    if (now_ms < outage->probe_ms && !is_forced) {
         return false;
     }
-    outage->has_timed_out &= now_ms - outage->probed_ms < FORGET_MS;
-    outage->probed_ms = now_ms;
-    ret_down->n = outage->n_down;
-    memcpy(ret_down->ids, outage->down, sizeof ret_down->ids);
+    outage->has_timed_out &= now_ms - outage->probe_ms < FORGET_MS;
+    outage->probe_ms = now_ms + PROBE_MS;
+    *ret_nodes = outage->nodes;
     return true;
 }
 
-/* Check for nodes that have returned, unless that was done in the last
- * `period_ms`. Returns whether there is an outage. */
+/* Check for nodes that have recovered, if that is due or forced. Returns
+ * whether there is an outage. */
 static bool refresh(struct objio *objio,
                     struct write_outage *outage,
-                    int64_t period_ms)
+                    bool is_forced)
 {
-    struct node_list down;
+    struct outage_nodes old;
 
-    if (outage->n_needed != 0 && take_probe(objio, outage, period_ms, &down)) {
-        uint32_t n_probed = down.n;
+    if (outage->n_needed != 0 && take_probe(objio, outage, is_forced, &old)) {
+        struct outage_nodes nodes = old;
+        int64_t begin_ms = clock_mono_ms();
 
-        probe(objio->config.io, &down);
+        probe(objio, &nodes, old.faults.down | old.faults.full,
+              begin_ms + PROBE_MS);
         LOCK_GUARD(&objio->outage_lock);
+        if (begin_ms < outage->refused_ms + REFUSED_MS) {
+            nodes.faults.full |= old.faults.full & ~nodes.faults.down;
+        }
         /* Otherwise another thread has found more meanwhile. */
-        if (outage->n_down == n_probed) {
-            update_locked(objio, outage, &down);
+        if (memcmp(&outage->nodes, &old, sizeof old) == 0) {
+            update_locked(objio, outage, &nodes, begin_ms);
         }
     }
     return outage->n_needed != 0;
 }
 
-static bool take_examination(struct objio *objio, struct write_outage *outage)
+/* If the writer's list is due for an examination, make that the caller's. */
+static bool take_examination(const struct object_writer *writer,
+                             struct write_outage *outage,
+                             struct outage_nodes *ret_list)
 {
+    const struct outage_nodes none = { .n = 0 };
     int64_t now_ms = clock_mono_ms();
 
-    LOCK_GUARD(&objio->outage_lock);
+    LOCK_GUARD(&writer->objio->outage_lock);
     if (outage->examined_ms != 0 &&
         now_ms - outage->examined_ms < PROBE_PERIOD_MS) {
         return false;
     }
     outage->examined_ms = now_ms;
+    *ret_list = list_of(writer->objio, &writer->id,
+                        outage->n_needed != 0 ? &outage->nodes : &none);
     return true;
 }
 
-/* In a large cluster the lists differ, and the outage has the shortest. */
+/* In a large cluster the lists differ, and the outage has the shortest. `list`
+ * has the faults that the outage knows of. */
 static void examine(const struct object_writer *writer,
-                    struct write_outage *outage)
+                    struct write_outage *outage,
+                    struct outage_nodes *list,
+                    struct node_faults seen)
 {
     struct objio *objio = writer->objio;
-    struct node_list down = list_of(objio, &writer->id);
+    struct outage_nodes tried = { .n = writer->n_nodes, .faults = seen };
     uint32_t n_needed = write_quorum_get(writer);
-    uint32_t n_up = down.n;
+    uint32_t n_before = count_takers(list);
+    int64_t begin_ms = clock_mono_ms();
 
-    probe(objio->config.io, &down);
-    n_up -= down.n;
+    memcpy(tried.ids, writer->nodes, tried.n * sizeof *tried.ids);
+    copy_faults(list, &tried);
+    probe(objio, list, bit_mask(list->n), begin_ms + EXAMINE_MS);
+    tried.faults.down = 0;
+    copy_faults(list, &tried); /* a refusal outranks a report of free space */
     LOCK_GUARD(&objio->outage_lock);
-    if (n_up >= n_needed) {
-        return;
-    }
     if (outage->n_needed == 0) {
-        outage->n_up = UINT32_MAX;
+        outage->n_takers = UINT32_MAX;
         outage->is_blocking = false;
         outage->has_timed_out = false;
     }
+    if (count_takers(list) >= n_needed) {
+        return;
+    }
     outage->n_needed = MAX(outage->n_needed, n_needed);
-    if (n_up <= outage->n_up) {
+    if (MIN(count_takers(list), n_before) <= outage->n_takers) {
         outage->id = writer->id;
-        update_locked(objio, outage, &down);
+        outage->refused_ms = seen.full != 0 ? begin_ms : outage->refused_ms;
+        update_locked(objio, outage, list, begin_ms);
     }
 }
 
@@ -228,50 +301,75 @@ static bool is_short_locked(const struct objio *objio,
                             const struct objio_policy *policy)
 {
     return outage->n_needed != 0 &&
-           outage->n_up < (objio->is_waived ? policy->k : policy->min_write);
+           outage->n_takers <
+               (objio->is_waived ? policy->k : policy->min_write);
 }
 
-/* Whether the outage leaves the writer's own list too few nodes. If so,
- * `*ret_can_switch` is whether the caller has another policy to turn to. */
-static bool lacks_locked(const struct object_writer *writer,
-                         const struct write_outage *outage,
-                         bool *ret_can_switch)
+enum shortage {
+    SHORTAGE_NONE,     /* the writer's own list has enough takers */
+    SHORTAGE_OF_WIDTH, /* the caller has another policy to turn to */
+    SHORTAGE_OF_SPACE, /* free space would end it */
+    SHORTAGE_OF_NODES, /* only the return of nodes would */
+};
+
+static enum shortage classify_locked(const struct object_writer *writer,
+                                     const struct write_outage *outage)
 {
     struct objio *objio = writer->objio;
     struct objio_policy narrow = writer->policy;
 
-    if (!is_short_locked(objio, outage, &narrow) ||
-        count_up(objio, &writer->id, outage->down, outage->n_down) >=
-            write_quorum_get(writer)) {
-        return false;
+    if (!is_short_locked(objio, outage, &narrow)) {
+        return SHORTAGE_NONE;
     }
-    *ret_can_switch =
-        narrow.is_spilled ||
-        (objio->may_narrow && policy_narrow(&narrow, outage->n_up));
-    return true;
+    const struct outage_nodes list =
+        list_of(objio, &writer->id, &outage->nodes);
+
+    if (count_takers(&list) >= write_quorum_get(writer)) {
+        return SHORTAGE_NONE;
+    }
+    if (narrow.is_spilled ||
+        (objio->may_narrow && policy_narrow(&narrow, outage->n_takers))) {
+        return SHORTAGE_OF_WIDTH;
+    }
+    return list.n - count_bits(list.faults.down) >= count_fewest(writer)
+               ? SHORTAGE_OF_SPACE
+               : SHORTAGE_OF_NODES;
 }
 
 static int decide(const struct object_writer *writer,
                   struct write_outage *outage,
+                  bool was_refused,
                   bool has_timed_out)
 {
-    bool can_switch;
+    bool is_soft = !writer->objio->config.is_hard;
 
     LOCK_GUARD(&writer->objio->outage_lock);
-    if (!lacks_locked(writer, outage, &can_switch)) {
+    switch (classify_locked(writer, outage)) {
+    case SHORTAGE_NONE:
         return 0;
-    }
-    outage->is_blocking = !can_switch;
-    if (can_switch) {
+    case SHORTAGE_OF_WIDTH:
+        outage->is_blocking = false;
         return is_steady_locked(outage) ? -ERR_TOO_WIDE : 0;
+    case SHORTAGE_OF_SPACE:
+        outage->is_blocking = !is_soft;
+        return is_soft && was_refused &&
+                       (has_timed_out || is_steady_locked(outage))
+                   ? -ENOSPC
+                   : 0;
+    case SHORTAGE_OF_NODES:
+        break;
     }
+    outage->is_blocking = true;
     if (has_timed_out) {
         outage->has_timed_out = true;
         return 0;
     }
-    return outage->has_timed_out && !writer->objio->config.is_hard
-               ? -EHOSTUNREACH
-               : 0;
+    return outage->has_timed_out && is_soft ? -EHOSTUNREACH : 0;
+}
+
+void write_outage_ignore_full(struct objio *objio)
+{
+    objio->ignores_full = true;
 }
 
 void write_outage_allow_narrowing(struct objio *objio, bool is_allowed)
@@ -283,13 +381,29 @@ void write_outage_fit(struct objio *objio, struct objio_policy *policy)
 {
     struct write_outage *outage = outage_of(objio, policy->disk_class);
 
-    if (objio->may_narrow && refresh(objio, outage, PROBE_PERIOD_MS)) {
+    if (objio->may_narrow && refresh(objio, outage, false)) {
         LOCK_GUARD(&objio->outage_lock);
         if (is_short_locked(objio, outage, policy) &&
             is_steady_locked(outage)) {
-            (void)policy_narrow(policy, outage->n_up);
+            (void)policy_narrow(policy, outage->n_takers);
         }
     }
+}
+
+/* Returns the ids of the nodes in `mask`, within `text`. */
+static const char *print_nodes(const struct outage_nodes *nodes,
+                               uint32_t mask,
+                               char text[NODES_TEXT_SIZE])
+{
+    size_t length = 0;
+
+    for (uint32_t i = 0; i < nodes->n; i++) {
+        if ((mask & 1u << i) != 0) {
+            length += (size_t)snprintf(text + length, NODES_TEXT_SIZE - length,
+                                       ",%" PRIu32, nodes->ids[i]);
+        }
+    }
+    return length > 0 ? text + 1 : "none";
 }
 
 enum write_outage_effect write_outage_effect(struct objio *objio,
@@ -297,31 +411,31 @@ enum write_outage_effect write_outage_effect(struct objio *objio,
                                              struct errmsg *msg)
 {
     struct write_outage *outage = outage_of(objio, policy->disk_class);
-    char down[PLACEMENT_WIDTH_MAX * sizeof ",4294967295"] = ",none";
+    const struct outage_nodes *nodes = &outage->nodes;
+    char down[NODES_TEXT_SIZE];
+    char full[NODES_TEXT_SIZE];
     char name[POLICY_TEXT_SIZE];
     struct objio_policy narrow = *policy;
-    size_t length = 0;
 
-    if (!refresh(objio, outage, PROBE_PERIOD_MS)) {
+    if (!refresh(objio, outage, false)) {
         return OUTAGE_NONE;
     }
     LOCK_GUARD(&objio->outage_lock);
     if (!is_short_locked(objio, outage, policy)) {
         return OUTAGE_NONE;
     }
-    for (uint32_t i = 0; i < outage->n_down; i++) {
-        length += (size_t)snprintf(down + length, sizeof down - length,
-                                   ",%" PRIu32, outage->down[i]);
-    }
     policy_print_full(policy_with_class(policy_pack(policy->k, policy->m),
                                         policy->disk_class),
                       name);
     errmsg_set(msg,
                "policy=%s needed=%" PRIu32 " reachable=%" PRIu32
-               " unreachable_nodes=%s narrower_codes=%s",
-               name, policy->min_write, outage->n_up, down + 1,
+               " unreachable_nodes=%s full_nodes=%s narrower_codes=%s",
+               name, policy->min_write,
+               outage->n_takers + count_bits(nodes->faults.full),
+               print_nodes(nodes, nodes->faults.down, down),
+               print_nodes(nodes, nodes->faults.full, full),
                objio->may_narrow ? "on" : "off");
-    return objio->may_narrow && policy_narrow(&narrow, outage->n_up)
+    return objio->may_narrow && policy_narrow(&narrow, outage->n_takers)
                ? OUTAGE_NARROWS
                : OUTAGE_BLOCKS;
 }
@@ -329,52 +443,81 @@ enum write_outage_effect write_outage_effect(struct objio *objio,
 size_t write_outage_list_awaited(struct objio *objio,
                                  uint32_t ret_nodes[PLACEMENT_WIDTH_MAX])
 {
-    LOCK_GUARD(&objio->outage_lock);
-    for (uint32_t i = 0; i < DISK_CLASSES; i++) {
-        const struct write_outage *outage = outage_of(objio, i);
+    size_t n = 0;
 
-        if (outage->n_needed != 0 && outage->is_blocking) {
-            memcpy(ret_nodes, outage->down, sizeof outage->down);
-            return outage->n_down;
+    LOCK_GUARD(&objio->outage_lock);
+    for (uint32_t i = 0; i < DISK_CLASSES && n == 0; i++) {
+        const struct write_outage *outage = outage_of(objio, i);
+        bool is_awaited = outage->n_needed != 0 && outage->is_blocking;
+
+        for (uint32_t j = 0; is_awaited && j < outage->nodes.n; j++) {
+            if ((outage->nodes.faults.down & 1u << j) != 0) {
+                ret_nodes[n++] = outage->nodes.ids[j];
+            }
         }
     }
-    return 0;
+    return n;
 }
 
 int write_outage_check(const struct object_writer *writer)
 {
     struct write_outage *outage =
         outage_of(writer->objio, object_id_class(&writer->id));
-    int rc = refresh(writer->objio, outage, PROBE_PERIOD_MS)
-                 ? decide(writer, outage, false)
+    int rc = refresh(writer->objio, outage, false)
+                 ? decide(writer, outage, false, false)
                  : 0;
 
     /* No write fails because of an earlier probe alone. */
     if (rc == -EHOSTUNREACH) {
-        rc = refresh(writer->objio, outage, 0) ? decide(writer, outage, false)
-                                               : 0;
+        rc = refresh(writer->objio, outage, true)
+                 ? decide(writer, outage, false, false)
+                 : 0;
     }
     return rc;
 }
 
-int write_outage_examine(const struct object_writer *writer, bool has_timed_out)
+/* Whether a put has seen so many full nodes that it need not wait for the
+ * unreachable ones. A node's job does not wait if free space would do. */
+static bool is_refused(const struct object_writer *writer,
+                       struct node_faults seen)
 {
-    struct write_outage *outage =
-        outage_of(writer->objio, object_id_class(&writer->id));
+    uint32_t n_fewest = count_fewest(writer);
+    uint32_t n = writer->n_nodes;
 
-    (void)refresh(writer->objio, outage, PROBE_PERIOD_MS);
-    if (take_examination(writer->objio, outage)) {
-        examine(writer, outage);
+    if (writer->objio->ignores_full && n - count_bits(seen.down) >= n_fewest) {
+        n -= count_bits(seen.down);
     }
-    return decide(writer, outage, has_timed_out);
+    return seen.full != 0 && !writer->policy.is_spilled &&
+           n - count_bits(seen.full) < n_fewest;
+}
+
+int write_outage_examine(const struct object_writer *writer,
+                         struct node_faults seen,
+                         bool has_timed_out)
+{
+    struct objio *objio = writer->objio;
+    struct write_outage *outage =
+        outage_of(objio, object_id_class(&writer->id));
+    struct outage_nodes list;
+
+    if (is_refused(writer, seen)) {
+        return -ENOSPC;
+    }
+    if (objio->ignores_full) {
+        seen.full = 0;
+    }
+    (void)refresh(objio, outage, false);
+    if (take_examination(writer, outage, &list)) {
+        examine(writer, outage, &list, seen);
+    }
+    return decide(writer, outage, seen.full != 0, has_timed_out);
 }
 
 bool write_outage_will_narrow(const struct object_writer *writer)
 {
     struct write_outage *outage =
         outage_of(writer->objio, object_id_class(&writer->id));
-    bool can_switch = false;
 
     LOCK_GUARD(&writer->objio->outage_lock);
-    return lacks_locked(writer, outage, &can_switch) && can_switch;
+    return classify_locked(writer, outage) == SHORTAGE_OF_WIDTH;
 }

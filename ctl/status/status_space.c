@@ -66,9 +66,10 @@ void status_space_print(const struct space_status *space, FILE *file)
                       space->data.lacks_space ? "delete files, or add disks"
                                               : "too few nodes are up");
     } else if (space->data.is_narrow) {
-        (void)fputs("writes: file data is stored with a narrower code: too few "
-                    "nodes are up for its policy\n",
-                    file);
+        (void)fprintf(file,
+                      "writes: file data is stored with a narrower code: too "
+                      "few nodes %s for its policy\n",
+                      space->data.full.n > 0 ? "have space" : "are up");
     }
     if (space->metadata.writes != WRITES_OK) {
         (void)fprintf(file,

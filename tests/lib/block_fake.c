@@ -52,7 +52,7 @@ struct block_fake {
     struct fake_node nodes[FAKE_NODES_MAX + 1]; /* by id */
     struct pending *pending;                    /* owned */
     struct scheduled scheduled[N_SCHEDULED];
-    uint64_t started[BLOCK_SYNC + 1];
+    uint64_t started[BLOCK_ROOM + 1];
 };
 
 static struct block_fake *fake_of(struct block_io *io)
@@ -193,7 +193,8 @@ static int act(struct fake_node *node, struct block_op *op)
     case FAKE_BROKEN:
         return -EIO;
     case FAKE_FULL:
-        if (op->type == BLOCK_PUT && !op->makes_room) {
+        if (op->type == BLOCK_ROOM ||
+            (op->type == BLOCK_PUT && !op->makes_room)) {
             return -ENOSPC;
         }
         break;
@@ -215,6 +216,8 @@ static int act(struct fake_node *node, struct block_op *op)
             op->more[i]->rc = do_get(node, op->more[i]);
         }
         return do_get(node, op);
+    case BLOCK_ROOM:
+        return 0;
     default:
         return do_sync(node);
     }

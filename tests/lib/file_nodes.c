@@ -183,8 +183,11 @@ static void start(struct block_io *io,
     }
     op->result_instance = 1 + nodes->n_restarts[op->node];
     if (nodes->modes[op->node] == FAKE_GONE ||
-        (nodes->modes[op->node] == FAKE_NOSYNC && op->type == BLOCK_SYNC)) {
+        (nodes->modes[op->node] == FAKE_NOSYNC &&
+         (op->type == BLOCK_SYNC || op->type == BLOCK_ROOM))) {
         op->rc = -EHOSTUNREACH;
+    } else if (op->type == BLOCK_ROOM) {
+        op->rc = nodes->modes[op->node] == FAKE_NOSPC ? -ENOSPC : 0;
     } else if (op->type == BLOCK_PUT) {
         op->rc = put_block(nodes, op);
     } else if (op->type == BLOCK_GET) {

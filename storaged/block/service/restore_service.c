@@ -566,6 +566,7 @@ static int make_objio(struct restore_service *service)
     config.layout = cluster_map_layout(service->options.map);
     rc = objio_new(&config, &service->objio);
     if (rc == 0) {
+        write_outage_ignore_full(service->objio);
         write_outage_allow_narrowing(
             service->objio, cluster_classes_may_narrow(service->options.map));
     }

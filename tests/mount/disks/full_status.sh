@@ -59,6 +59,12 @@ await_status "code == 1 and 'node 6 is full' in warnings and s['writes']['data']
 write one
 await_status "s['repair']['waiting_for'] == 'free space' and s['repair']['left_s'] == 0"
 leave 94 disk5
+await_status "s['writes']['data'] == 'ok' and s['narrow']['writes']"
+write narrow
+gabion tier /narrow | contains ec:2+2 || fail "the code is not narrow: $(gabion tier /narrow)"
+rm "$mnt/narrow"
+gabion config set strict_policy yes >/dev/null
+remount
 await_status "code == 2 and s['writes'] == {'data': 'fail', 'metadata': 'ok', 'full_nodes': 2}"
 [[ $(gabion status) == "at risk: writes fail for lack of space, 2 nodes full"* ]] || fail "$(gabion status)"
 python3 "$helpers/metrics.py" $((port + 10005)) | grep 'gabion_space_full 1' || fail "no metric for blocks"

@@ -112,8 +112,8 @@ static bool can_read_without(unsigned nodes)
     return can_read;
 }
 
-/* failures.md, "Writing with too few nodes": "Full nodes never narrow a code,
- * and a single node takes no writes." No code is narrower than copies. */
+/* failures.md, "Writing with too few nodes": "A single node takes no writes."
+ * No code is narrower than copies. Only harsh runs narrow it by full disks. */
 static bool can_write_without(unsigned n_nodes, bool has_full)
 {
     const struct sim_cluster *c = &sim_cluster;

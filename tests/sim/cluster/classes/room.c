@@ -141,12 +141,12 @@ enum prospect room_for_code(const struct tier *tier)
                                                : PROSPECT_NO_NODES;
 }
 
-/* failures.md: "Full nodes never narrow a code, and a single node takes no
- * writes." */
+/* failures.md: nodes that are down or full narrow the code, but "A single node
+ * takes no writes." */
 enum prospect room_for_blocks(const struct tier *tier)
 {
-    if (count_with(tier->class, 0) >= 2 && !sim_cluster.is_strict &&
-        !room_has_full_node(tier->class)) {
+    if (count_with(tier->class, room_reserve() + SLACK) >= 2 &&
+        !sim_cluster.is_strict) {
         return PROSPECT_SUCCESS;
     }
     return room_for_code(tier);

@@ -50,7 +50,7 @@ static struct mount *start_mount(const char *name)
 /* ------------------------------------------------------------------ writing */
 
 /* tiers.md, "A full or failed hot tier": new data may spill, except while the
- * cold policy lacks the nodes for a write. */
+ * cold policy lacks the nodes or the space for a write. */
 static enum prospect predict(unsigned directory, size_t size)
 {
     enum prospect metadata = room_for_metadata();

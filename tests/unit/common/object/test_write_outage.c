@@ -1,4 +1,4 @@
-/* Narrower codes and prompt failures while too few nodes are up. */
+/* Narrower codes and prompt failures while too few nodes can take a block. */
 #include <poll.h>
 
 #include <check.h>
@@ -96,15 +96,145 @@ START_TEST(an_object_is_too_wide_and_its_successor_survives_two_losses)
 }
 END_TEST
 
-START_TEST(full_nodes_narrow_no_code)
+/* Store an object as a mount does. Returns its k, or the error. */
+static int store_fitted(struct cluster *c)
+{
+    int rc = -ERR_TOO_WIDE;
+
+    for (unsigned i = 0; i < 2 && rc == -ERR_TOO_WIDE; i++) {
+        c->policy = fit(c);
+        begin_object(c, 4000);
+        rc = put_stripe(c, 0);
+        rc = rc != 0 ? rc : object_writer_sync(c->writer);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    c->info.missing = object_writer_missing(c->writer);
+    expect_readable(c);
+    return (int)c->policy.k;
+}
+
+#define MIX_NODES_MAX 7u
+
+static const struct mix_scene {
+    uint32_t n_nodes;
+    bool may_narrow;
+    uint32_t n_fewest; /* nodes with which a write succeeds */
+} mix_scenes[] = { { 6, true, 2 }, { MIX_NODES_MAX, false, 5 } };
+
+/* The result of store_fitted() with such faults on random nodes. */
+static int try_mix(const struct mix_scene *scene,
+                   uint32_t n_down,
+                   uint32_t n_full)
+{
+    uint32_t n = scene->n_nodes;
+    /* Waiting is right if nodes must return, and that would be enough. */
+    bool may_wait =
+        n - n_down < scene->n_fewest && n - n_full >= scene->n_fewest;
+    struct cluster *c =
+        new_cluster_with(n, &small42, may_wait ? SHORT_MS : LONG_MS, 0);
+    uint32_t first = (uint32_t)(next_random() % n);
+    int64_t begin_ms = clock_mono_ms();
+    int result;
+
+    write_outage_allow_narrowing(c->objio, scene->may_narrow);
+    for (uint32_t i = 0; i < n_down + n_full; i++) {
+        enum fake_mode down = next_random() % 2 == 0 ? FAKE_DOWN : FAKE_UNSEEN;
+
+        block_fake_set_mode(c->fake, 1 + (first + i) % n,
+                            i < n_down ? down : FAKE_FULL);
+    }
+    result = store_fitted(c);
+    ck_assert_int_lt(clock_mono_ms() - begin_ms, SOON_MS);
+    ck_assert_msg(n - n_down - n_full >= scene->n_fewest
+                      ? result > 0
+                      : result == (may_wait ? -EHOSTUNREACH : -ENOSPC),
+                  "%u down and %u full give %d", n_down, n_full, result);
+    free_cluster(c);
+    return result;
+}
+
+START_TEST(a_further_failure_never_helps_and_an_error_names_its_cause)
+{
+    const struct mix_scene *scene = &mix_scenes[_i];
+    int widths[MIX_NODES_MAX + 1][MIX_NODES_MAX + 1]; /* 0: it has failed */
+
+    for (uint32_t down = 0; down <= scene->n_nodes; down++) {
+        for (uint32_t full = 0; down + full <= scene->n_nodes; full++) {
+            int result = try_mix(scene, down, full);
+            int width = widths[down][full] = result > 0 ? result : 0;
+
+            ck_assert(full == 0 || width <= widths[down][full - 1]);
+            ck_assert(down == 0 || width <= widths[down - 1][full]);
+            ck_assert(down == 0 || width == widths[down - 1][full + 1]);
+        }
+    }
+}
+END_TEST
+
+START_TEST(the_code_is_narrow_until_the_full_nodes_have_space)
 {
     struct cluster *c = new_cluster(6, &small42);
 
     write_outage_allow_narrowing(c->objio, true);
-    begin_object(c, 10000);
     set_modes(c, 2, FAKE_FULL);
-    ck_assert_int_eq(put_stripe(c, 0), -ENOSPC);
+    ck_assert_int_eq(store_fitted(c), 2);
+    for (uint64_t n = block_fake_started(c->fake, BLOCK_ROOM) + 8;
+         block_fake_started(c->fake, BLOCK_ROOM) < n; (void)poll(NULL, 0, 10)) {
+        ck_assert(fit(c).is_narrow);
+    }
+    set_modes(c, 1, FAKE_UP);
+    await_end_of_outage(c);
+    ck_assert_int_eq(store_fitted(c), 4);
+    free_cluster(c);
+}
+END_TEST
+
+/* The second of the two faulty nodes is full, or down. */
+START_TEST(full_nodes_narrow_no_code_of_a_job)
+{
+    struct cluster *c = new_cluster(6, &small42);
+
+    write_outage_ignore_full(c->objio);
+    write_outage_allow_narrowing(c->objio, true);
+    set_modes(c, 2, _i == 0 ? FAKE_FULL : FAKE_DOWN);
+    set_modes(c, 1, FAKE_FULL);
+    ck_assert_int_eq(store_fitted(c), -ENOSPC);
     ck_assert(write_outage_effect(c->objio, &small42, NULL) == OUTAGE_NONE);
+    free_cluster(c);
+}
+END_TEST
+
+START_TEST(a_hard_mount_waits_for_the_node_that_has_space)
+{
+    struct cluster *c = new_cluster_with(6, &small42, SHORT_MS, 0);
+
+    c->objio->config.is_hard = true;
+    set_modes(c, 2, FAKE_DOWN);
+    set_modes(c, 1, FAKE_FULL);
+    block_fake_schedule(c->fake, clock_mono_ms() + 1500, 2, FAKE_UP);
+    begin_object(c, 4000);
+    put_all(c);
+    free_cluster(c);
+}
+END_TEST
+
+START_TEST(nodes_that_fail_slowly_are_down_until_they_reply)
+{
+    struct cluster *c = new_cluster(6, &small42);
+
+    write_outage_allow_narrowing(c->objio, true);
+    set_modes(c, 2, FAKE_UNSEEN);
+    block_fake_set_delay(c->fake, 1, 300);
+    block_fake_set_delay(c->fake, 2, 300);
+    ck_assert_int_eq(store_fitted(c), 2);
+    for (uint64_t n = block_fake_started(c->fake, BLOCK_ROOM) + 4;
+         block_fake_started(c->fake, BLOCK_ROOM) < n; (void)poll(NULL, 0, 10)) {
+        ck_assert(fit(c).is_narrow);
+    }
+    set_modes(c, 2, FAKE_UP);
+    await_end_of_outage(c);
     free_cluster(c);
 }
 END_TEST
@@ -115,7 +245,7 @@ START_TEST(a_spilled_object_does_not_wait_for_its_nodes)
 
     c->policy.is_spilled = true;
     begin_object(c, 10000);
-    set_modes(c, 2, FAKE_DOWN);
+    set_modes(c, _i == 0 ? 2 : 6, _i == 0 ? FAKE_DOWN : FAKE_FULL);
     ck_assert_int_eq(put_stripe(c, 0), -ERR_TOO_WIDE);
     ck_assert(write_outage_effect(c->objio, &small42, NULL) == OUTAGE_BLOCKS);
     free_cluster(c);
@@ -180,8 +310,15 @@ int main(void)
     tcase_add_loop_test(
         tcase, an_object_is_too_wide_and_its_successor_survives_two_losses, 0,
         2);
-    tcase_add_test(tcase, full_nodes_narrow_no_code);
-    tcase_add_test(tcase, a_spilled_object_does_not_wait_for_its_nodes);
+    tcase_add_loop_test(
+        tcase, a_further_failure_never_helps_and_an_error_names_its_cause, 0,
+        sizeof mix_scenes / sizeof *mix_scenes);
+    tcase_add_test(tcase, the_code_is_narrow_until_the_full_nodes_have_space);
+    tcase_add_loop_test(tcase, full_nodes_narrow_no_code_of_a_job, 0, 2);
+    tcase_add_test(tcase, a_hard_mount_waits_for_the_node_that_has_space);
+    tcase_add_test(tcase, nodes_that_fail_slowly_are_down_until_they_reply);
+    tcase_add_loop_test(tcase, a_spilled_object_does_not_wait_for_its_nodes, 0,
+                        2);
     tcase_add_loop_test(tcase, only_the_first_impossible_write_waits, 0, 2);
     tcase_add_test(tcase,
                    a_sync_waits_for_a_slow_node_that_nothing_can_replace);

@@ -239,10 +239,11 @@ START_TEST(writes_are_narrow_unless_the_level_or_the_setting_forbids_it)
     CHECK_LACKS(scene_print(SCENE_TEXT), "writes:");
     scene_take_down(1);
     CHECK_HAS(scene_print(SCENE_TEXT), "is stored with a narrower code");
+    scene.nodes[2].available = scene.nodes[3].available = 0;
+    CHECK_HAS(scene_print(SCENE_TEXT), "code: too few nodes have space");
     scene.map->strict_policy = _i == 0;
     scene.map->feature_level -= _i == 1;
-    scene.nodes[2].available = scene.nodes[3].available =
-        _i == 2 ? 0 : SCENE_DISK_BYTES;
+    scene.nodes[4].available = _i == 2 ? 0 : SCENE_DISK_BYTES;
     CHECK_HAS(scene_print(SCENE_TEXT), "writes: file data cannot be stored");
 }
 END_TEST
