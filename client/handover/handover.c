@@ -469,6 +469,8 @@ static void resume_cache(struct client *client, const Gabion__SavedMount *saved)
 
         if (inode != NULL && !saved->handle[i]->is_directory) {
             inode_pages_watch(inode);
+            atime_writer_follow(client->atimes, inode,
+                                (struct file_access){ .counts = false });
         }
         inode_put(inode);
     }

@@ -37,8 +37,8 @@
 struct atime_writer {
     struct atime_writer_config config REBUILT;
     struct worker worker;
-    pthread_mutex_t lock;    /* guards what follows, except `taken` */
-    bool is_started REBUILT; /* with `tiers_only`, at the first read */
+    pthread_mutex_t lock;            /* guards what follows, except `taken` */
+    _Atomic bool is_started REBUILT; /* with `tiers_only`, at the first open */
     bool is_urgent TRANSIENT;
     int64_t saved_ms TRANSIENT;
     _Atomic uint32_t era HINT; /* rises while a hot tier is full */
@@ -232,20 +232,19 @@ static bool is_urgent(struct atime_writer *times)
     return times->is_urgent;
 }
 
-static bool follow_open_files(struct atime_writer *times);
+static int64_t follow_open_files(struct atime_writer *times);
 
 /* A worker_step. */
 static int64_t step(void *context)
 {
     struct atime_writer *times = context;
-    bool has_open = follow_open_files(times);
+    int64_t pause_ms = follow_open_files(times);
 
     if (is_urgent(times) || clock_mono_ms() - times->saved_ms >= SAVE_MS) {
         save_all(times);
     }
-    return has_open
-               ? PRESSED_MS
-               : MAX(times->saved_ms + SAVE_MS - clock_mono_ms(), PAUSE_MS);
+    return MAX(MIN(pause_ms, times->saved_ms + SAVE_MS - clock_mono_ms()),
+               PAUSE_MS);
 }
 
 /* ------------------------------------------------------------------ reading */
@@ -444,9 +443,45 @@ static void favour(struct atime_writer *times,
     }
 }
 
-/* Returns whether any file with tiers is open. */
-static bool follow_open_files(struct atime_writer *times)
+static bool has_users(struct inode *inode)
 {
+    LOCK_GUARD(&inode->table->lock);
+    return inode->pages.n_users > 0;
+}
+
+/* The time since the file was last read or changed. */
+static int64_t unused_ms(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    int64_t used_ns = MAX(atime_locked(inode), inode->attr.ctime_ns);
+
+    return clock_real_ns() / 1000000 - used_ns / 1000000;
+}
+
+/* The mount sees neither reads from the page cache nor accesses to a mapping,
+ * so being open counts as use. With O_NOATIME, only being held open does. */
+static void follow_open_file(struct atime_writer *times,
+                             struct inode *inode,
+                             const Gabion__Attr *attr)
+{
+    bool is_held = inode_use_is_held(inode);
+
+    if ((attr->file_flags & FILE_FLAG_NOATIME) != 0 ||
+        (!is_held && !has_users(inode))) {
+        return;
+    }
+    if (unused_ms(inode) >= interval_ms_of(attr->policy, false)) {
+        (void)renew(times, inode, clock_real_ns(), 0, true);
+    }
+    if (is_held || is_full(times, attr->policy)) {
+        favour(times, inode, attr);
+    }
+}
+
+/* Returns the time until that is due again. */
+static int64_t follow_open_files(struct atime_writer *times)
+{
+    int64_t pause_ms = SAVE_MS;
     uint64_t *inos;
     size_t n;
 
@@ -455,21 +490,20 @@ static bool follow_open_files(struct atime_writer *times)
     for (size_t i = 0; i < n; i++) {
         struct inode *inode = inode_find(times->config.inodes, inos[i]);
 
-        if (inode != NULL &&
-            (inode_info(inode).file_flags & FILE_FLAG_NOATIME) == 0 &&
-            inode_use_is_held(inode)) {
+        if (inode != NULL) {
             const Gabion__Attr attr = inode_last_attr(inode);
 
-            (void)record(times, inode, attr.policy, false);
-            favour(times, inode, &attr);
+            follow_open_file(times, inode, &attr);
+            pause_ms = MIN(MIN(pause_ms, PRESSED_MS),
+                           interval_ms_of(attr.policy, false));
         }
         inode_put(inode);
     }
     free(inos);
-    if (n > 0) {
+    if (pause_ms < SAVE_MS) {
         times->is_following = true;
     }
-    return n > 0;
+    return pause_ms;
 }
 
 static void follow(struct atime_writer *times,
@@ -486,7 +520,14 @@ void atime_writer_follow(struct atime_writer *times,
                          struct inode *inode,
                          struct file_access access)
 {
-    if (times == NULL || !policy_has_tiers(policy_of_file(inode))) {
+    if (times == NULL) {
+        return;
+    }
+    if (!times->is_started) { /* the file may get tiers while it is open */
+        LOCK_GUARD(&times->lock);
+        (void)start_locked(times);
+    }
+    if (!policy_has_tiers(policy_of_file(inode))) {
         return;
     }
     const Gabion__Attr attr = inode_last_attr(inode);

@@ -12,10 +12,10 @@
  * not count, because a backup program restores the time that fstat(2) shows.
  *
  * The access time keeps a file with tiers hot. Reads of such a file therefore
- * count at least four times in its period, and even with `tiers_only`. While
- * its hot tier is full, a file that is open or often read (inode_use.h) gets a
- * new time every few seconds. Otherwise a file in use is sent back to that
- * tier. Thread-safe. */
+ * count at least four times in its period, and even with `tiers_only`. So does
+ * being open or mapped. While its hot tier is full, a file that is open or
+ * often read (inode_use.h) gets a new time every few seconds. Otherwise a file
+ * in use is sent back to that tier. Thread-safe. */
 #pragma once
 
 #include "common/err.h"

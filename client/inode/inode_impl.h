@@ -83,6 +83,7 @@ struct inode_pages {
     uint32_t n_awaited TRANSIENT;   /* jobs for which requests wait briefly */
     uint32_t n_raises TRANSIENT;    /* see inode_size_stamp() */
     uint32_t n_read_write REBUILT;  /* handles opened with O_RDWR */
+    uint32_t n_users REBUILT;       /* handles opened without O_NOATIME */
     int32_t n_broken REBUILT;       /* see inode_pages_count_broken() */
     uint32_t n_reading TRANSIENT;   /* see inode_pages_begin_read() */
     uint32_t n_getattrs TRANSIENT;  /* see inode_pages_begin_getattr() */

@@ -50,6 +50,7 @@ void inode_pages_open(struct inode *inode, int flags)
     if (!inode->pages.is_watched) {
         inode->pages.polled_ms = clock_mono_ms();
     }
+    inode->pages.n_users += (flags & O_NOATIME) == 0;
     inode->pages.n_read_write += is_read_write;
     inode->table->n_read_write += is_read_write;
     inode_pages_watch_locked(inode);
@@ -61,6 +62,8 @@ void inode_pages_close(struct inode *inode, int flags)
 
     LOCK_GUARD(&inode->table->lock);
     assert(!is_read_write || inode->pages.n_read_write > 0);
+    assert((flags & O_NOATIME) != 0 || inode->pages.n_users > 0);
+    inode->pages.n_users -= (flags & O_NOATIME) == 0;
     inode->pages.n_read_write -= is_read_write;
     inode->table->n_read_write -= is_read_write;
     if (inode->pages.n_read_write == 0) {

@@ -126,7 +126,7 @@ MUST_CHECK int inode_pages_list_mapped(struct inode_table *table,
 size_t inode_pages_list_doubtful(const struct inode *except,
                                  uint64_t **ret_inos);
 
-/* Likewise the files with tiers that are open for reading. */
+/* Likewise the files with tiers that are open or mapped. */
 size_t inode_pages_list_tiered(struct inode_table *table, uint64_t **ret_inos);
 
 /* Whether the kernel may have a last page with zeros that begin before

@@ -106,11 +106,24 @@ static struct pages_worker *running_locked(const struct inode_table *table)
     return worker != NULL && !worker->is_stopped ? worker : NULL;
 }
 
+static bool is_tiered_locked(const struct inode *inode)
+{
+    return inode->n_open > 0 && S_ISREG(inode->attr.mode) &&
+           policy_has_tiers(inode->attr.policy);
+}
+
+/* A file with tiers is watched for inode_pages_list_tiered(). */
+static bool must_watch_locked(const struct inode *inode)
+{
+    return is_in_use_locked(inode) || is_tiered_locked(inode);
+}
+
 void inode_pages_watch_locked(struct inode *inode)
 {
     struct pages_worker *worker = running_locked(inode->table);
 
-    if (worker == NULL || inode->pages.is_watched || !is_in_use_locked(inode)) {
+    if (worker == NULL || inode->pages.is_watched ||
+        !must_watch_locked(inode)) {
         return;
     }
     if (LIST_EMPTY(&worker->watched)) {
@@ -156,9 +169,7 @@ size_t inode_pages_list_tiered(struct inode_table *table, uint64_t **ret_inos)
 
     *ret_inos = NULL;
     for (; inode != NULL; inode = LIST_NEXT(inode, pages.watched_link)) {
-        if (inode->n_open > 0 && S_ISREG(inode->attr.mode) &&
-            policy_has_tiers(inode->attr.policy) &&
-            ARRAY_GROW(ret_inos, n) == 0) {
+        if (is_tiered_locked(inode) && ARRAY_GROW(ret_inos, n) == 0) {
             (*ret_inos)[n++] = inode->ino;
         }
     }
@@ -562,9 +573,9 @@ static int64_t scan(void *context)
         assert(pages->is_watched);
         next = LIST_NEXT(inode, pages.watched_link);
         pages->is_readable = pages->is_readable && inode->n_open > 0;
-        pages->is_watched = inode->n_open > 0 &&
-                            running_locked(table) != NULL &&
-                            (is_in_use_locked(inode) || pages->is_invalidating);
+        pages->is_watched =
+            inode->n_open > 0 && running_locked(table) != NULL &&
+            (must_watch_locked(inode) || pages->is_invalidating);
         if (!pages->is_watched) {
             LIST_REMOVE(inode, pages.watched_link);
         } else {

@@ -23,6 +23,10 @@
 #define HEADROOM_MIN (UINT64_C(16) << 20)
 #define HEADROOM_MAX (UINT64_C(256) << 30)
 
+/* Spilling begins only if the cold nodes have this many times the space at
+ * which it ends. */
+#define COLD_ROOM_FACTOR 4
+
 struct verdict {
     uint32_t disk_class;
     Gabion__Spill spill;
@@ -62,48 +66,73 @@ static bool is_full(const struct cluster_space *sample,
            (3 * n_low >= sample->n || n_up - n_low < state->n_assigned);
 }
 
-/* The running nodes that can take a block of the class. */
+/* The running nodes that can take a block of the class, as far as a list of
+ * nodes has room for them. One with less than `room` bytes cannot. */
 static uint32_t count_takers(const struct planner *planner,
                              const struct cluster_map *map,
-                             uint32_t disk_class)
+                             uint32_t disk_class,
+                             uint64_t room)
 {
-    uint32_t n = 0;
+    struct node_space nodes[PLACEMENT_WIDTH_MAX];
+    struct cluster_space sample = { nodes, 0 };
+    uint32_t n_full = 0;
 
-    for (size_t i = 0; i < map->n_nodes; i++) {
+    for (size_t i = 0; i < map->n_nodes && sample.n < PLACEMENT_WIDTH_MAX;
+         i++) {
         const struct cluster_node *node = &map->nodes[i];
         bool is_listed = disk_class == DISK_CLASS_ANY ||
                          (node->disk_class != DISK_CLASS_ANY &&
                           node->disk_class <= disk_class);
 
-        n += is_listed && node->incarnation != 0 && !node->is_dead &&
-             planner_nodes_is_up(planner, node->id);
+        if (is_listed && node->incarnation != 0 && !node->is_dead &&
+            planner_nodes_is_up(planner, node->id)) {
+            nodes[sample.n++] = (struct node_space){ .node = node->id };
+        }
     }
-    return n;
+    if (room > 0 &&
+        cluster_space_refresh(planner->job.host->rpc, map, &sample) == 0) {
+        for (size_t i = 0; i < sample.n; i++) {
+            n_full += nodes[i].is_known && nodes[i].available < room;
+        }
+    }
+    return (uint32_t)sample.n - n_full;
 }
 
-/* Whether some writes that spill from the class would have to wait for nodes.
- * A policy that the map no longer covers is not in use. */
-static bool is_cold_down(const struct planner *planner,
-                         const struct cluster_map *map,
-                         uint32_t hot_class)
+/* Whether some writes that spill from the class would lack nodes or space. On
+ * the disks of the hot tier, the cold code is what saves space. A policy that
+ * the map no longer covers is not in use. */
+static bool is_cold_short(const struct planner *planner,
+                          const struct cluster_map *map,
+                          uint32_t hot_class)
 {
+    bool spills = map->classes[hot_class].spill != GABION__SPILL__SPILL_NONE;
+    uint64_t room = CLUSTER_SPACE_FULL_BYTES * (spills ? 1 : COLD_ROOM_FACTOR);
+    uint32_t n_needed[DISK_CLASSES] = { 0 };
+
     for (size_t i = 0; i < map->n_hot_tiers; i++) {
         uint32_t policy = map->hot_tiers[i];
         const struct objio_policy cold =
             policy_to_objio(policy_cold(policy), &map->policy);
 
         if (policy_class(policy) == hot_class &&
-            cluster_classes_cover(map, policy) &&
-            count_takers(planner, map, cold.disk_class) < cold.min_write) {
+            cluster_classes_cover(map, policy)) {
+            n_needed[cold.disk_class] =
+                MAX(n_needed[cold.disk_class], cold.min_write);
+        }
+    }
+    for (uint32_t i = 0; i < DISK_CLASSES; i++) {
+        if (n_needed[i] > 0 &&
+            count_takers(planner, map, i, i != hot_class ? room : 0) <
+                n_needed[i]) {
             return true;
         }
     }
     return false;
 }
 
-static Gabion__Spill examine(struct planner *planner,
-                             const struct cluster_map *map,
-                             uint32_t disk_class)
+static Gabion__Spill examine_hot(struct planner *planner,
+                                 const struct cluster_map *map,
+                                 uint32_t disk_class)
 {
     const struct cluster_class *state = &map->classes[disk_class];
     uint32_t n_needed = count_needed(map, disk_class);
@@ -113,8 +142,7 @@ static Gabion__Spill examine(struct planner *planner,
     size_t n_up = 0;
     size_t n_awaited = 0; /* of those */
 
-    /* Even a full or failed hot tier still has its headroom and its spares. */
-    if (n_needed == 0 || is_cold_down(planner, map, disk_class)) {
+    if (n_needed == 0) {
         return GABION__SPILL__SPILL_NONE;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
@@ -148,6 +176,19 @@ static Gabion__Spill examine(struct planner *planner,
     /* A new leader cannot tell how long a node has been down. */
     return n_up - n_awaited < n_needed ? state->spill
                                        : GABION__SPILL__SPILL_NONE;
+}
+
+/* Even a full or failed hot tier still has its headroom and its spares. */
+static Gabion__Spill examine(struct planner *planner,
+                             const struct cluster_map *map,
+                             uint32_t disk_class)
+{
+    Gabion__Spill spill = examine_hot(planner, map, disk_class);
+
+    return spill != GABION__SPILL__SPILL_NONE &&
+                   !is_cold_short(planner, map, disk_class)
+               ? spill
+               : GABION__SPILL__SPILL_NONE;
 }
 
 /* planner_edit; the context is a struct verdict. */

@@ -59,8 +59,20 @@ set_tiers() {
     gabion policy "$mnt/$1" copies:3,ssd --cold ec:2+1,hdd --after "${@:2}"
 }
 
-fill_ssd() {
-    fallocate -l $(($(df -B1 --output=avail "$work/cluster/node3/data" | tail -1) - 12 * MIB)) "$work/cluster/node3/data/ballast"
+# leave_free NODE MIB
+leave_free() {
+    local data=$work/cluster/node$1/data
+    fallocate -l $(($(df -B1 --output=avail "$data" | tail -1) - $2 * MIB)) "$data/ballast"
+}
+
+# hold HOW FILE: without a request that the mount would see
+hold() {
+    exec python3 -c 'import mmap, os, signal, sys
+fd = os.open(sys.argv[2], os.O_WRONLY if sys.argv[1] == "open" else os.O_RDONLY)
+if sys.argv[1] == "mapped":
+    memory = mmap.mmap(fd, 0, prot=mmap.PROT_READ)
+    os.close(fd)
+signal.pause()' "$@"
 }
 
 read_forever() {
@@ -117,6 +129,11 @@ echo "unused data goes cold, also in snapshots and the trash, and clones stay sh
 set_tiers t 15s # a stall of three quarters of this would let t/read go cold
 set_tiers old never -R
 gabion trash set "$mnt/slow" --keep 1d >/dev/null
+for how in open mapped; do
+    write t/$how
+    hold $how "$mnt/t/$how" &
+    loads+=($!)
+done
 for name in slow/trashed slow/evicted t/unused t/read; do
     write $name
 done
@@ -124,22 +141,34 @@ read_forever "$mnt/t/read" &
 loads+=($!)
 cp "$mnt/t/unused" "$mnt/t/clone"
 rm "$mnt/slow/trashed" "$mnt/old/file"
-await_stored 12 12 "after the period"
+await_stored 24 12 "after the period"
 is_hot /t/read || fail "a file that is being read is cold"
+is_hot /t/open && is_hot /t/mapped || fail "a file that is open or mapped is cold"
 is_hot /slow/evicted || fail "a file without a period is cold"
 kill "${loads[@]}"
 wait "${loads[@]}" || true
 loads=()
+rm "$mnt"/t/{open,mapped}
 gabion trash restore "$mnt/slow/trashed" >/dev/null
 
 echo "a full hot tier spills, and evicts"
-fill_ssd
+leave_free 3 12
 must_log "the hot tier is full"
 await_spilling True
 expect_error "class ssd is full" gabion tier /slow --hot
 [[ $(gabion status) == *"class ssd"*"hot tier spills"* ]] || fail "status is silent: $(gabion status)"
 check_spilled slow/spilled
 await_stored 0 21 "while the tier is full"
+
+echo "a full cold tier ends the spilling"
+for node in 4 5 6; do
+    leave_free $node 3
+done
+write slow/beside
+is_hot /slow/beside || fail "new data is not hot: $(gabion tier /slow/beside)"
+await_spilling False
+rm "$mnt/slow/beside" "$work"/cluster/node[456]/data/ballast
+await_spilling True
 rm "$work/cluster/node3/data/ballast"
 must_log "the hot tier takes new data again"
 
