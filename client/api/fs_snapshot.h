@@ -87,6 +87,21 @@ MUST_CHECK int fs_snapshot_seek(struct file *file,
                                 int whence,
                                 uint64_t *ret_offset);
 
+struct fs_snapshot_place {
+    uint64_t id;
+    struct file *file; /* borrowed: of fs_snapshot_open() */
+    uint64_t offset;
+};
+
+/* As fs_copy_range(). The copy outlives the snapshot.
+ * Errors: also -EXDEV no extents can be shared, so the caller copies the bytes
+ */
+MUST_CHECK int fs_snapshot_copy_range(const struct fs_caller *caller,
+                                      struct fs_snapshot_place source,
+                                      struct fs_file *target,
+                                      uint64_t target_offset,
+                                      uint64_t *length);
+
 /* Errors: -EACCES the program would give the caller other privileges */
 MUST_CHECK int fs_snapshot_check_exec(const struct fs_caller *caller,
                                       uint64_t id);

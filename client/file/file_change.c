@@ -12,6 +12,7 @@
 #include "common/feature.h"
 
 #include "client/api/call_step.h"
+#include "client/api/snapshot_id.h"
 #include "client/file/file_impl.h"
 #include "client/ledger/ledger_changes.h"
 #include "client/meta/borrow.h"
@@ -445,7 +446,7 @@ static int share_extents(struct file *source,
     struct file_attr attr;
     int rc = session_flush_all(file->store->config.session);
 
-    if (rc == 0) {
+    if (rc == 0 && !fs_is_snapshot(source->ino)) {
         rc = flush_first(source);
     }
     if (rc != 0) {
@@ -468,13 +469,14 @@ static int share_extents(struct file *source,
 
 /* Extents cannot be shared between realms, which each have their own objects.
  * Data that is copied to a file with another policy must be stored under that
- * policy. Between shards, only a long range is worth the loans. */
+ * policy. Between shards, only a long range is worth the loans. For a file of
+ * a snapshot, fs_snapshot_copy_range() has checked these. */
 static bool should_share(struct file *source,
                          const struct file *file,
                          const struct file_clone_range *range)
 {
     uint64_t pending = write_memory_used(file->store->memory);
-    uint32_t from = file_pool(source);
+    uint32_t from;
     uint32_t to = file_pool(file);
     uint64_t size;
 
@@ -490,6 +492,10 @@ static bool should_share(struct file *source,
         (size < ALWAYS_CLONED_SIZE && 2 * size < pending)) {
         return false;
     }
+    if (fs_is_snapshot(source->ino)) {
+        return true;
+    }
+    from = file_pool(source);
     return object_pool_realm(from) == object_pool_realm(to) &&
            source->policy == file->policy &&
            (from == to || MIN(range->length, size - range->source_offset) >=

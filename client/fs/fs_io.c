@@ -1,11 +1,13 @@
 /* Reading and writing open files, and operations on ranges of them. */
 #include <assert.h>
 #include <linux/falloc.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/feature.h"
 
+#include "client/fs/fs_copy.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
 #include "client/inode/inode_size.h"
@@ -363,7 +365,7 @@ int fs_seek(struct fs_file *file,
 
 /* A copy that a crash has interrupted returns the length that it had reached.
  */
-static int copy_once(const struct fs_file *source,
+static int copy_once(struct file *source,
                      uint64_t source_offset,
                      const struct fs_file *target,
                      uint64_t target_offset,
@@ -374,18 +376,43 @@ static int copy_once(const struct fs_file *source,
     if (rc == STEP_WAS_DONE) {
         *length = call_step_value();
     } else if (rc == 0) {
-        rc = file_clone(source->file, source_offset, target->file,
-                        target_offset, *length, length);
+        rc = file_clone(source, source_offset, target->file, target_offset,
+                        *length, length);
     }
     return call_step_end(rc);
 }
 
-int fs_copy_range(const struct fs_caller *caller,
-                  struct fs_file *source,
-                  uint64_t source_offset,
-                  struct fs_file *target,
-                  uint64_t target_offset,
-                  uint64_t *length)
+/* Check the source, and charge the target's quotas. */
+static int begin_copy(const struct copy_source *source,
+                      struct fs_file *target,
+                      uint64_t target_offset,
+                      uint64_t length,
+                      struct quota_charge *charge)
+{
+    struct fs_file *handle = source->handle;
+    Gabion__Attr attr;
+    int rc;
+
+    if (handle == NULL) {
+        assert(source->offset < source->attr->size);
+        return fs_charge_write(target, target_offset,
+                               MIN(length, source->attr->size - source->offset),
+                               source->attr->allocated, charge);
+    }
+    rc = fs_check_locks(handle);
+    if (rc == 0) {
+        rc = fs_charge_copy(handle, source->offset, target, target_offset,
+                            length, charge);
+    }
+    /* As a read does, in case the bytes are copied. */
+    return rc != 0 ? rc : fs_attr_get(handle->client, handle->inode, &attr);
+}
+
+int fs_copy_from(const struct fs_caller *caller,
+                 const struct copy_source *source,
+                 struct fs_file *target,
+                 uint64_t target_offset,
+                 uint64_t *length)
 {
     struct leased_write write = { .inode = target->inode,
                                   .bytes = BYTE_SET_ALL };
@@ -397,14 +424,9 @@ int fs_copy_range(const struct fs_caller *caller,
     if (rc != 0) {
         return rc;
     }
-    rc = is_mirrored(target) ? -EROFS : fs_check_locks(source);
-    if (rc == 0) {
-        rc = fs_charge_copy(source, source_offset, target, target_offset,
-                            *length, &charge);
-    }
-    if (rc == 0) { /* as a read does, in case the bytes are copied */
-        rc = fs_attr_get(source->client, source->inode, &attr);
-    }
+    rc = is_mirrored(target)
+             ? -EROFS
+             : begin_copy(source, target, target_offset, *length, &charge);
     if (rc == 0) {
         /* file_clone() must know whether it replaces data. */
         rc = fs_attr_get(target->client, target->inode, &attr);
@@ -421,8 +443,8 @@ int fs_copy_range(const struct fs_caller *caller,
         leases_end_write(target->client->leases, &write);
         rc = fs_check_write_flags(target, &write, false);
         rc = rc != 0 ? rc
-                     : copy_once(source, source_offset, target, target_offset,
-                                 length);
+                     : copy_once(source->file, source->offset, target,
+                                 target_offset, length);
         if (rc == 0 && *length > 0) {
             file_note_writer(target->file, caller->pid);
         }
@@ -438,4 +460,18 @@ int fs_copy_range(const struct fs_caller *caller,
     quota_charge_end(&charge);
     file_end_change(target->file);
     return rc;
+}
+
+int fs_copy_range(const struct fs_caller *caller,
+                  struct fs_file *source,
+                  uint64_t source_offset,
+                  struct fs_file *target,
+                  uint64_t target_offset,
+                  uint64_t *length)
+{
+    const struct copy_source from = { .file = source->file,
+                                      .offset = source_offset,
+                                      .handle = source };
+
+    return fs_copy_from(caller, &from, target, target_offset, length);
 }

@@ -244,6 +244,23 @@ static int allocate(struct file_meta *base,
     return submit_change(of(base), ino, &op, NULL, ret_attr);
 }
 
+/* The op carries the extents, and the shards check that their objects are still
+ * live. So it is safe even if the snapshot is deleted meanwhile. */
+static int borrow_snapshot(struct file_meta_rpc *meta,
+                           Gabion__Clone *op,
+                           Gabion__GetLayoutReply **ret_page,
+                           struct borrow **ret_borrow)
+{
+    int rc = meta->get_snapshot_source(meta->context, op->source,
+                                       op->source_offset, ret_page);
+
+    if (rc != 0) {
+        return rc;
+    }
+    op->source = (*ret_page)->attr->ino;
+    return borrow_layout(meta->meta, meta->session, *ret_page, op, ret_borrow);
+}
+
 static int clone_range(struct file_meta *base,
                        const struct file_clone_range *range,
                        uint64_t *ret_length,
@@ -252,6 +269,7 @@ static int clone_range(struct file_meta *base,
     struct file_meta_rpc *meta = of(base);
     Gabion__Clone body = GABION__CLONE__INIT;
     Gabion__Op op = session_op(&body.base);
+    Gabion__GetLayoutReply *page = NULL;
     struct borrow *borrow = NULL;
     int rc = 0;
 
@@ -260,13 +278,16 @@ static int clone_range(struct file_meta *base,
     body.ino = range->ino;
     body.offset = range->offset;
     body.length = range->length;
-    if (pool_of(base, range->source) != pool_of(base, range->ino)) {
+    if (fs_is_snapshot(range->source)) {
+        rc = borrow_snapshot(meta, &body, &page, &borrow);
+    } else if (pool_of(base, range->source) != pool_of(base, range->ino)) {
         rc = borrow_extents(meta->meta, meta->session, &body, &borrow);
     }
     if (rc == 0) {
         rc = submit_change(meta, range->ino, &op, ret_length, ret_attr);
     }
     borrow_free(borrow);
+    gabion__get_layout_reply__free_unpacked(page, NULL);
     return rc == -ERR_MUST_COPY ? -EOPNOTSUPP : rc;
 }
 

@@ -25,6 +25,12 @@ struct file_meta_rpc {
                                uint64_t offset,
                                uint32_t limit,
                                struct layout *ret_layout);
+    /* Fetch a page of such a file's layout, for a clone. The caller frees it.
+     * Errors: -EOPNOTSUPP the bytes must be copied */
+    int (*get_snapshot_source)(void *context,
+                               uint64_t id,
+                               uint64_t offset,
+                               Gabion__GetLayoutReply **ret_page);
     void *context REBUILT; /* borrowed */
 };
 

@@ -1,6 +1,7 @@
 client_sources += files(
   'snapshot_access.c',
   'snapshot_cache.c',
+  'snapshot_copy.c',
   'snapshot_dir.c',
   'snapshot_file.c',
   'snapshot_find.c',

@@ -119,6 +119,14 @@ MUST_CHECK int snapshot_file_xattr(struct xattr_output *output,
                                    const char *name,
                                    const struct snapshot_inode *inode);
 
+/* --------------------------------------------------------- snapshot_copy.c */
+
+/* file_meta_rpc.get_snapshot_source */
+MUST_CHECK int snapshot_copy_source(void *context,
+                                    uint64_t id,
+                                    uint64_t offset,
+                                    Gabion__GetLayoutReply **ret_page);
+
 /* ------------------------------------------------------- snapshot_access.c */
 
 /* Check the caller's way to `node->top` as it was in the node's snapshot.

@@ -50,6 +50,7 @@ static int make_tables(struct client *client)
     snapshot_ids_init(&all->ids);
     client->snapshots = all;
     client->file_meta.get_snapshot_layout = snapshot_file_layout;
+    client->file_meta.get_snapshot_source = snapshot_copy_source;
     client->file_meta.context = client;
     all->ledger = client->config.ledger;
     return 0;

@@ -358,8 +358,15 @@ void ops_copy_file_range(fuse_req_t req,
     int rc = -EINVAL;
 
     (void)node_out;
-    if (ops_is_snapshot(req, node_in)) {
-        rc = -EXDEV; /* the kernel then copies the bytes */
+    if (flags == 0 && ops_is_snapshot(req, node_in)) {
+        const struct fs_snapshot_place source = {
+            ops_ino(caller.client, node_in), handles_get(fi_in->fh),
+            (uint64_t)offset_in
+        };
+
+        /* After -EXDEV, the kernel copies the bytes. */
+        rc = fs_snapshot_copy_range(&caller, source, ops_handle(fi_out),
+                                    (uint64_t)offset_out, &copied);
     } else if (flags == 0) {
         rc = fs_copy_range(&caller, ops_handle(fi_in), (uint64_t)offset_in,
                            ops_handle(fi_out), (uint64_t)offset_out, &copied);

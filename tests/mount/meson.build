@@ -90,8 +90,8 @@ mount_tests = {
   },
   'snapshots': {
     'mount': {
-      'snapshot_commands': 25, 'snapshot_cut': 10, 'snapshot_view': 10, 'snapshots_name': 5, 'trash': 30,
-      'volume_convert': 20,
+      'snapshot_commands': 25, 'snapshot_copy': 15, 'snapshot_cut': 10, 'snapshot_view': 10, 'snapshots_name': 5,
+      'trash': 30, 'volume_convert': 20,
     },
     'extended': {
       'snapshot_database': 20, 'snapshot_restore': 20, 'snapshot_storage': 40, 'trash_full': 20, 'volume_churn': 15,

@@ -25,7 +25,8 @@
 /* For the planner to count a node as failed, or as up again. */
 #define NOTICE_NS (8 * SECOND)
 
-/* For a mount to get a new map, and to reach a node that has returned. */
+/* For a mount to get a new map, and to use a node that has returned or has
+ * space again. */
 #define MAP_NS    SECOND
 #define RETURN_NS (4 * SECOND)
 
@@ -42,6 +43,7 @@ static bool must_spill(void)
                     (failed != NULL && room_class_of(failed) == CLASS_SSD);
 
     return room_has_nodes(user_tier(CLASS_HDD)) &&
+           levels[CLASS_HDD] != LEVEL_FULL &&
            (levels[CLASS_SSD] != LEVEL_ROOMY ||
             n_up <= user_tier(CLASS_SSD)->k);
 }
@@ -55,7 +57,9 @@ static char *is_spill_right(const struct claim *claim,
     (void)context;
     room_refill();
     return claim->classes[CLASS_SSD].is_spilling == must_spill() ||
-                   room_is_exhausted()
+                   room_is_exhausted() ||
+                   (levels[CLASS_HDD] == LEVEL_FULL &&
+                    room_may_suffice(user_tier(CLASS_HDD)))
                ? NULL
                : sim_format("the SSDs must%s spill",
                             must_spill() ? "" : " not");
@@ -67,7 +71,8 @@ static void check_spilling(struct rng *rng)
     verdict_await("wrong state of the hot tier", SPILL_NS, is_spill_right,
                   NULL);
     thread_sleep(MAP_NS);
-    if (!room_is_exhausted()) {
+    /* Full hard disks may gain space at any moment, which resumes spilling. */
+    if (!room_is_exhausted() && levels[CLASS_HDD] != LEVEL_FULL) {
         user_check_tier(must_spill(), rng);
     }
 }
@@ -119,6 +124,7 @@ static void change_level(struct rng *rng)
     }
     report_count("fault.class_level");
     user_write(rng);
+    thread_sleep(RETURN_NS);
     check_spilling(rng);
 }
 

@@ -127,6 +127,11 @@ bool room_has_nodes(const struct tier *tier)
     return count_with(tier->class, 0) > tier->k;
 }
 
+bool room_may_suffice(const struct tier *tier)
+{
+    return count_with(tier->class, room_reserve()) > tier->k;
+}
+
 /* tiers.md: "If a class cannot take a block, a slower class does". A write that
  * lacks room waits for any node that is down, because that may have some. */
 enum prospect room_for_code(const struct tier *tier)

@@ -45,6 +45,9 @@ bool room_is_exhausted(void);
 /* Whether enough nodes are up for a write in the tier's own code. */
 bool room_has_nodes(const struct tier *tier);
 
+/* Whether enough of them have any space beyond their reserve. */
+bool room_may_suffice(const struct tier *tier);
+
 /* For a write of blocks in the tier's own code, and in any allowed code. */
 enum prospect room_for_code(const struct tier *tier);
 enum prospect room_for_blocks(const struct tier *tier);
