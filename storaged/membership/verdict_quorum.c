@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/map/pair.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
@@ -132,7 +133,9 @@ int verdict_quorum_confirm(const struct replica_set *set,
     }
     ballot->claims = claims;
     ballot->n = n;
-    ballot->n_replicas = set->map->shards[set->shard].n_replicas;
+    ballot->n_replicas = pair_is_detached(set->map)
+                             ? 1
+                             : set->map->shards[set->shard].n_replicas;
     count_votes(ballot);
     if (ballot->n_unconfirmed > 0) {
         fill_request(ballot, set);

@@ -8,7 +8,8 @@
  *
  * A replica of a release without that method cannot vote and is left out of the
  * count, so that space is reclaimed during an upgrade. A replica that is
- * unreachable stays in the count. */
+ * unreachable stays in the count, except that of a pair's detached node, which
+ * never serves again. */
 #pragma once
 
 #include <stddef.h>
