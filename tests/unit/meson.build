@@ -288,6 +288,7 @@ unit_tests = {
   'storaged/meta/jobs/test_coding_search.c': ['lib/service_fixture.c'],
   'storaged/meta/jobs/test_meta_healer.c': ['lib/service_fixture.c'],
   'storaged/meta/jobs/test_meta_rewriter.c': ['lib/block_fake.c', 'lib/service_fixture.c'],
+  'storaged/meta/jobs/test_move_admission.c': [],
   'storaged/meta/jobs/test_packer.c': ['lib/block_fake.c', 'lib/service_fixture.c'],
   'storaged/meta/jobs/test_replica_divergence.c': ['lib/metadata_mounts.c', 'lib/metadata_world.c',
     'lib/cut_links.c'],

@@ -1,5 +1,6 @@
 #include "storaged/meta/jobs/extent_mover.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -7,17 +8,17 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
+#include "common/feature.h"
 #include "common/log.h"
-#include "common/sorted.h"
 
 /* Two threads of a leader claim objects, and may choose the same number. */
 #define CLAIMS_MAX 4u
 
-/* Allocate an object id for the plan. Errors: -ESTALE another leader
- * was faster */
-static int claim_object(const struct extent_mover *mover,
-                        const struct rewrite_plan *plan,
-                        struct object_id *ret_id)
+/* The next free id for a copy of the plan, and the op that claims it. */
+static int choose_object(const struct extent_mover *mover,
+                         const struct rewrite_plan *plan,
+                         Gabion__ClaimObject *ret_claim,
+                         struct object_id *ret_id)
 {
     uint32_t disk_class = plan->policy.disk_class;
     struct shard *shard = mover->shard;
@@ -28,9 +29,7 @@ static int claim_object(const struct extent_mover *mover,
         body.skipped = (uint32_t)((disk_class - body.number) % OBJECT_CLASSES);
         body.number += body.skipped;
     }
-    if (rc == 0) {
-        rc = shard_run_op(mover->shard, GABION__OP__BODY_CLAIM_OBJECT, &body);
-    }
+    *ret_claim = body;
     *ret_id =
         (struct object_id){ OBJECT_SESSION_SHARD,
                             object_serial(shard_number(shard), body.number) };
@@ -41,10 +40,27 @@ static int claim_object(const struct extent_mover *mover,
     return rc;
 }
 
+/* Allocate `admission->id`. A move that is refused writes nothing to the log.
+ * Errors: -ESTALE another leader was faster */
+static int claim_object(const struct extent_mover *mover,
+                        struct move_admission *admission)
+{
+    Gabion__ClaimObject claim;
+    int rc =
+        choose_object(mover, &admission->set->ranges, &claim, &admission->id);
+
+    if (rc == 0 && !mover->is_awaited) {
+        rc = move_admission_begin(admission);
+    }
+    return rc != 0 ? rc
+                   : shard_run_op(mover->shard, GABION__OP__BODY_CLAIM_OBJECT,
+                                  &claim);
+}
+
 /* A MoveExtents op being built. */
 struct moves {
-    Gabion__MovedPiece pieces[REWRITE_PIECES_MAX];
-    Gabion__MovedPiece *pointers[REWRITE_PIECES_MAX];
+    Gabion__MovedPiece pieces[REWRITE_PIECES_MAX + 1];
+    Gabion__MovedPiece *pointers[REWRITE_PIECES_MAX + 1];
     ProtobufCBinaryData old[REWRITE_PIECES_MAX];
     uint8_t ids[REWRITE_PIECES_MAX][OBJECT_ID_SIZE];
     uint32_t n_old;
@@ -66,38 +82,43 @@ static uint32_t add_old(struct moves *moves, const struct object_id *id)
     return moves->n_old - 1;
 }
 
-static void add_pieces(struct moves *moves, const struct rewrite_plan *plan)
+/* Add the next extents of the set from `first` on, and return the number of
+ * pieces. Those of each op must reach the end of the copy. If they do not, a
+ * piece is added that does, but which no snapshot has. */
+static size_t add_pieces(struct moves *moves,
+                         const struct move_set *set,
+                         size_t first)
 {
-    for (size_t i = 0; i < plan->n; i++) {
-        const struct meta_piece *piece = &plan->pieces[i];
+    size_t n = MIN(set->n_extents - first, REWRITE_PIECES_MAX);
+    uint64_t end = 0;
+
+    assert(n > 0);
+    for (size_t i = 0; i < n; i++) {
+        const struct moved_extent *extent = &set->extents[first + i];
         Gabion__MovedPiece *moved = &moves->pieces[i];
 
         gabion__moved_piece__init(moved);
-        moved->ino = piece->ino;
-        moved->died = piece->died;
-        moved->offset = piece->offset;
-        moved->length = piece->length;
-        moved->old = add_old(moves, &piece->object.id);
-        moved->old_offset = piece->object_offset;
+        moved->ino = extent->ino;
+        moved->died = extent->died;
+        moved->offset = extent->offset;
+        moved->length = extent->length;
+        moved->old =
+            add_old(moves, &set->sources[extent->source_index].object.id);
+        moved->old_offset = extent->old_offset;
+        moved->new_offset = set->has_offsets ? extent->new_offset : 0;
         moves->pointers[i] = moved;
+        end = MAX(end, extent->new_offset + extent->length);
     }
-}
-
-/* Find the pieces in the copy of `ranges`, which are sorted and cover them. */
-static void add_offsets(struct moves *moves,
-                        size_t n,
-                        const struct rewrite_plan *ranges)
-{
-    for (size_t i = 0; i < n; i++) {
-        Gabion__MovedPiece *moved = &moves->pieces[i];
-        const struct meta_piece *range = ranges->pieces;
-
-        for (; range->object_offset + range->length <= moved->old_offset;
-             range++) {
-            moved->new_offset += range->length;
-        }
-        moved->new_offset += moved->old_offset - range->object_offset;
+    if (end == set->ranges.bytes) {
+        return n;
     }
+    assert(set->has_offsets);
+    moves->pieces[n] = moves->pieces[n - 1];
+    moves->pieces[n].died = INT64_MAX;
+    moves->pieces[n].length = 1;
+    moves->pieces[n].new_offset = set->ranges.bytes - 1;
+    moves->pointers[n] = &moves->pieces[n];
+    return n + 1;
 }
 
 static bool is_pack(const struct rewrite_plan *plan)
@@ -121,12 +142,12 @@ static void add_packed(struct moves *moves, const struct rewrite_plan *plan)
     }
 }
 
-/* Point the plan's extents to the copy of `ranges`. With a NULL plan the object
- * becomes garbage. */
+/* Point up to REWRITE_PIECES_MAX extents of the set to the copy, from `first`
+ * on. With a NULL set the object becomes garbage. */
 static int commit(const struct extent_mover *mover,
                   const struct object_info *info,
-                  const struct rewrite_plan *plan,
-                  const struct rewrite_plan *ranges)
+                  const struct move_set *set,
+                  size_t first)
 {
     Gabion__MoveExtents body = GABION__MOVE_EXTENTS__INIT;
     Gabion__ObjectInfo object = GABION__OBJECT_INFO__INIT;
@@ -137,16 +158,14 @@ static int commit(const struct extent_mover *mover,
     if (moves == NULL) {
         return -ENOMEM;
     }
-    if (plan != NULL && is_pack(plan)) {
-        add_packed(moves, plan);
-        body.n_packed = plan->n;
+    if (set != NULL && is_pack(&set->ranges)) {
+        add_packed(moves, &set->ranges);
+        body.n_packed = set->ranges.n;
         body.packed = moves->packed_pointers;
-        body.policy = plan->file_policy;
-    } else if (plan != NULL) {
-        add_pieces(moves, plan);
-        body.n_piece = plan->n;
-        body.has_offsets = ranges != plan;
-        add_offsets(moves, body.has_offsets ? plan->n : 0, ranges);
+        body.policy = set->ranges.file_policy;
+    } else if (set != NULL) {
+        body.n_piece = add_pieces(moves, set, first);
+        body.has_offsets = set->has_offsets;
     }
     object_id_encode(&info->id, id);
     object.id = (ProtobufCBinaryData){ sizeof id, id };
@@ -178,90 +197,95 @@ static void discard(const struct extent_mover *mover,
                                 .m = plan->policy.m,
                                 .unit =
                                     objio_policy_object_unit(&plan->policy) };
-    int rc = mover->is_stopping(mover->context)
-                 ? 0
-                 : commit(mover, &info, NULL, NULL);
+    int rc =
+        mover->is_stopping(mover->context) ? 0 : commit(mover, &info, NULL, 0);
 
     (void)rc;
 }
 
-/* `ranges` is what is copied, usually `plan` itself. */
-static int move(const struct extent_mover *mover,
-                const struct rewrite_plan *plan,
-                const struct rewrite_plan *ranges,
-                bool makes_room)
+/* Store the copy of the set, if it is admitted. */
+static int make_copy(const struct extent_mover *mover,
+                     const struct cluster_map *map,
+                     struct move_set *set,
+                     bool empties,
+                     struct object_info *ret_info)
 {
-    struct object_copy copy = { .plan = ranges,
-                                .makes_room = makes_room,
-                                .is_awaited = mover->is_awaited,
+    struct move_admission admission = {
+        .figures = object_copier_figures(mover->copier),
+        .rpc = mover->job->host->rpc,
+        .map = map,
+        .set = set,
+        .empties = empties,
+        .needs_all =
+            (is_pack(&set->ranges) || mover->can_wait) && !mover->is_awaited,
+    };
+    struct object_copy copy = { .plan = &set->ranges,
                                 .can_wait = mover->can_wait,
                                 .is_stopping = mover->is_stopping,
                                 .context = mover->context };
-    struct object_info info;
     int rc = -ESTALE;
 
     for (unsigned i = 0; i < CLAIMS_MAX && rc == -ESTALE; i++) {
-        rc = claim_object(mover, plan, &copy.id);
+        rc = claim_object(mover, &admission);
     }
     if (rc != 0) {
         return rc;
     }
-    rc = object_copier_run(mover->copier, &copy, &info);
-    /* A move that nothing waits for must not cost redundancy. */
-    if (rc == 0 && (is_pack(plan) || mover->can_wait) && info.missing != 0 &&
-        !mover->is_awaited) {
+    copy.id = admission.id;
+    if (!mover->is_awaited) {
+        copy.admission = &admission;
+        set->ranges.policy.min_write = admission.min_write;
+    }
+    rc = object_copier_run(mover->copier, &copy, ret_info);
+    if (rc == 0 && admission.needs_all && ret_info->missing != 0) {
         rc = -EHOSTUNREACH;
     }
     if (rc != 0) {
-        discard(mover, ranges, &copy.id);
-        return rc;
+        discard(mover, &set->ranges, &copy.id);
     }
-    rc = commit(mover, &info, plan, ranges);
+    return rc;
+}
+
+/* Many clones take several ops. After a failure in between, the remaining ones
+ * still have the source, and get another copy later. */
+static int commit_all(const struct extent_mover *mover,
+                      const struct object_info *info,
+                      const struct move_set *set)
+{
+    size_t first = 0;
+    int rc;
+
+    do {
+        rc = commit(mover, info, set, first);
+        first += REWRITE_PIECES_MAX;
+    } while (rc == 0 && first < set->n_extents);
     if (rc == 0) {
-        rate_meter_count(mover->rate_meter, info.size, 1);
+        rate_meter_count(mover->rate_meter, info->size, 1);
         log_debug("file data rewritten shard=%" PRIu32 " pieces=%zu"
                   " bytes=%" PRIu64,
-                  shard_number(mover->shard), plan->n, info.size);
+                  shard_number(mover->shard), set->ranges.n, info->size);
     }
     return rc;
 }
 
 int extent_mover_run(const struct extent_mover *mover,
                      const struct rewrite_plan *plan,
-                     bool makes_room)
+                     bool empties)
 {
-    return move(mover, plan, plan, makes_room);
-}
+    bool can_share = shard_feature_level(mover->shard) >= FEATURE_LEVEL_CLASSES;
+    struct cluster_map *map = shard_job_map(mover->job);
+    struct move_set *set = NULL;
+    struct object_info info;
+    int rc = SHARD_QUERY(mover->shard, move_set_new, plan, &map->policy,
+                         can_share, &set);
 
-DEFINE_ORDER(by_source, struct meta_piece, piece, piece->object_offset);
-
-int extent_mover_run_shared(const struct extent_mover *mover,
-                            const struct rewrite_plan *plan)
-{
-    struct rewrite_plan *ranges = malloc(sizeof *ranges);
-    uint64_t end = 0;
-    int rc;
-
-    if (ranges == NULL) {
-        return -ENOMEM;
-    }
-    *ranges = *plan;
-    ranges->n = 0;
-    ranges->bytes = 0;
-    SORT(ranges->pieces, plan->n, by_source);
-    for (size_t i = 0; i < plan->n; i++) {
-        struct meta_piece rest = ranges->pieces[i];
-        uint64_t start = MAX(rest.object_offset, end);
-
-        end = MAX(end, rest.object_offset + rest.length);
-        if (start < end) {
-            rest.object_offset = start;
-            rest.length = end - start;
-            ranges->pieces[ranges->n++] = rest;
-            ranges->bytes += rest.length;
+    if (rc == 0 && set->ranges.n > 0) {
+        rc = make_copy(mover, map, set, empties, &info);
+        if (rc == 0) {
+            rc = commit_all(mover, &info, set);
         }
     }
-    rc = move(mover, plan, ranges, false);
-    free(ranges);
+    move_set_free(set);
+    cluster_map_unref(map);
     return rc;
 }

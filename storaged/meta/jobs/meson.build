@@ -21,6 +21,8 @@ storaged_sources += files(
   'inline_copy.c',
   'instance_poll.c',
   'loans.c',
+  'move_admission.c',
+  'move_set.c',
   'object_copier.c',
   'packer.c',
   'rate_meter.c',

@@ -1,5 +1,6 @@
 #include "storaged/meta/jobs/object_copier.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -8,6 +9,7 @@
 
 #include "common/clock.h"
 #include "common/object/patient_writer.h"
+#include "common/sorted.h"
 #include "common/thread/ticket_lock.h"
 
 /* After a stripe of a copy that can wait, such copies pause for this multiple
@@ -17,8 +19,15 @@
 #define CLIENT_MS    2000
 #define POLL_MS      100
 
+/* A plan of up to this size is read in the order of its objects. One read
+ * covers pieces with small gaps between them. */
+#define GATHERED_MAX (8u << 20)
+#define GAP_MAX      (32u << 10)
+#define SPAN_MAX     (1u << 20)
+
 struct object_copier {
     struct object_copier_config config;
+    struct move_figures figures;
     struct ticket_lock ticket_lock; /* held to copy a stripe */
     _Atomic bool is_stopping;
     _Atomic int64_t client_until_ms;
@@ -76,7 +85,8 @@ static size_t take_contiguous(const struct rewrite_plan *plan,
     return taken;
 }
 
-/* Copy up to `length` bytes of an inline piece, and return their number. */
+/* Copy up to `length` bytes of a piece that has `data`, and return their
+ * number. */
 static size_t take_inline(const struct rewrite_plan *plan,
                           struct source *source,
                           uint8_t *target,
@@ -120,6 +130,58 @@ static int read_pieces(struct object_copier *copier,
         length -= n;
     }
     return rc;
+}
+
+/* A plan, of which some pieces have been read already. */
+struct gathered {
+    struct rewrite_plan plan;
+    struct meta_piece *order[REWRITE_PIECES_MAX]; /* borrowed: of `plan` */
+    uint8_t span[SPAN_MAX];
+    size_t n_bytes;
+    uint8_t bytes[]; /* that their `data` points to */
+};
+
+DEFINE_ORDER(by_source,
+             struct meta_piece *,
+             piece,
+             (const struct object_id *)&(*piece)->object.id,
+             (*piece)->object_offset);
+
+/* Read the pieces from `order[first]` on that one read can cover, if they are
+ * several. Returns their number. After a failure each is read at its turn. */
+static size_t gather_span(struct object_copier *copier,
+                          struct gathered *gathered,
+                          size_t first)
+{
+    struct meta_piece *const *pieces = &gathered->order[first];
+    const struct object_info *object = &pieces[0]->object;
+    uint64_t start = pieces[0]->object_offset;
+    uint64_t end = start + pieces[0]->length;
+    size_t n = 1;
+
+    while (first + n < gathered->plan.n &&
+           object_id_compare(&pieces[n]->object.id, &object->id) == 0 &&
+           pieces[n]->object_offset <= end + GAP_MAX &&
+           MAX(end, pieces[n]->object_offset + pieces[n]->length) <=
+               start + SPAN_MAX) {
+        end = MAX(end, pieces[n]->object_offset + pieces[n]->length);
+        n++;
+    }
+    if (n == 1) {
+        return 1;
+    }
+    if (read_object(copier, object, start, end - start, gathered->span) != 0) {
+        return gathered->plan.n - first;
+    }
+    for (size_t i = 0; i < n; i++) {
+        pieces[i]->data =
+            memcpy(gathered->bytes + gathered->n_bytes,
+                   gathered->span + (pieces[i]->object_offset - start),
+                   pieces[i]->length);
+        gathered->n_bytes += pieces[i]->length;
+    }
+    assert(gathered->n_bytes <= gathered->plan.bytes);
+    return n;
 }
 
 static int copy_stripe(struct object_copier *copier,
@@ -185,6 +247,36 @@ static void end_turn(struct object_copier *copier,
     }
 }
 
+/* Scattered small pieces would otherwise cost a round trip each. The caller
+ * frees the result. NULL: the plan is to be read as it is. */
+static struct gathered *gather(struct object_copier *copier,
+                               const struct object_copy *copy)
+{
+    const struct rewrite_plan *plan = copy->plan;
+    struct gathered *gathered = plan->pieces[0].data == NULL &&
+                                        plan->n >= REWRITE_FRAGMENTS_MIN &&
+                                        plan->bytes <= GATHERED_MAX
+                                    ? malloc(sizeof *gathered + plan->bytes)
+                                    : NULL;
+    struct disk_turn turn;
+
+    if (gathered == NULL) {
+        return NULL;
+    }
+    gathered->plan = *plan;
+    gathered->n_bytes = 0;
+    for (size_t i = 0; i < plan->n; i++) {
+        gathered->order[i] = &gathered->plan.pieces[i];
+    }
+    SORT(gathered->order, plan->n, by_source);
+    turn = begin_turn(copier, copy);
+    for (size_t i = 0; i < plan->n && !is_stopping(copier, copy);) {
+        i += gather_span(copier, gathered, i);
+    }
+    end_turn(copier, copy, &turn);
+    return gathered;
+}
+
 static int copy_stripes(struct object_copier *copier,
                         const struct object_copy *copy,
                         struct object_writer *writer)
@@ -200,13 +292,16 @@ static int copy_stripes(struct object_copier *copier,
         struct disk_turn turn;
 
         left -= length;
-        if (copy->is_awaited) {
+        if (copy->admission == NULL) {
             rc = copy_stripe(copier, copy, &source, writer, stripe, length);
             continue;
         }
-        turn = begin_turn(copier, copy);
-        rc = copy_stripe(copier, copy, &source, writer, stripe, length);
-        end_turn(copier, copy, &turn);
+        rc = move_admission_take(copy->admission, length);
+        if (rc == 0) {
+            turn = begin_turn(copier, copy);
+            rc = copy_stripe(copier, copy, &source, writer, stripe, length);
+            end_turn(copier, copy, &turn);
+        }
     }
     return rc;
 }
@@ -217,19 +312,25 @@ int object_copier_run(struct object_copier *copier,
 {
     const struct objio_policy *policy = &copy->plan->policy;
     struct object_writer *writer;
+    struct gathered *gathered;
+    struct object_copy rest;
     int rc =
         object_writer_new(copier->config.objio, policy, &copy->id, &writer);
 
     if (rc != 0) {
         return rc == -ENOKEY ? -EIO : rc;
     }
-    if (copy->makes_room) {
+    if (copy->admission != NULL && copy->admission->effect == MOVE_FREES) {
         object_writer_use_reserve(writer);
     }
-    if (!copy->is_awaited) {
+    if (copy->admission != NULL) {
         object_writer_be_patient(writer);
     }
-    rc = copy_stripes(copier, copy, writer);
+    gathered = gather(copier, copy);
+    rest = *copy;
+    rest.plan = gathered != NULL ? &gathered->plan : copy->plan;
+    rc = copy_stripes(copier, &rest, writer);
+    free(gathered);
     if (rc == 0) {
         rc = object_writer_sync(writer);
     }
@@ -254,6 +355,11 @@ struct objio *object_copier_objio(const struct object_copier *copier)
     return copier->config.objio;
 }
 
+struct move_figures *object_copier_figures(struct object_copier *copier)
+{
+    return &copier->figures;
+}
+
 int object_copier_new(const struct object_copier_config *config,
                       struct object_copier **ret_copier)
 {
@@ -263,6 +369,7 @@ int object_copier_new(const struct object_copier_config *config,
         return -ENOMEM;
     }
     copier->config = *config;
+    move_figures_init(&copier->figures);
     ticket_lock_init(&copier->ticket_lock);
     ticket_lock_init(&copier->pause_lock);
     *ret_copier = copier;
@@ -279,6 +386,7 @@ void object_copier_free(struct object_copier *copier)
     if (copier == NULL) {
         return;
     }
+    move_figures_close(&copier->figures);
     ticket_lock_close(&copier->ticket_lock);
     ticket_lock_close(&copier->pause_lock);
     free(copier);

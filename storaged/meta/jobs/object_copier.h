@@ -9,7 +9,7 @@
 #include "common/err.h"
 #include "common/object/objio.h"
 #include "storaged/block/disk_scheduler.h"
-#include "storaged/meta/jobs/rewrite_plan.h"
+#include "storaged/meta/jobs/move_admission.h"
 
 struct object_copier;
 
@@ -33,21 +33,25 @@ void object_copier_note_client(struct object_copier *copier);
 /* The objio of its configuration, borrowed. */
 struct objio *object_copier_objio(const struct object_copier *copier);
 
+/* The figures for the admission of its copies, borrowed. */
+struct move_figures *object_copier_figures(struct object_copier *copier);
+
 /* A copy request. */
 struct object_copy {
     const struct rewrite_plan *plan; /* borrowed: not empty */
     struct object_id id; /* of the new object; its key number is filled in */
-    bool makes_room;     /* see object_writer_use_reserve() */
-    bool is_awaited;     /* by a client, so it neither queues nor sleeps */
-    bool can_wait;       /* so it takes a much smaller share from clients */
+    /* Borrowed, and has begun. NULL: a client waits for the copy, so it neither
+     * queues nor sleeps. */
+    struct move_admission *admission;
+    bool can_wait; /* so it takes a much smaller share from clients */
     bool (*is_stopping)(void *context);
     void *context; /* borrowed, for is_stopping */
 };
 
 /* Concatenate the plan's pieces into the new object and make it durable.
  * Errors: -ECANCELED; -EIO a piece is temporarily or permanently unreadable, or
- * a key is missing; those of object_writer_put() and object_writer_sync(), with
- * -EHOSTUNREACH for -ERR_TOO_WIDE */
+ * a key is missing; those of move_admission_take(), object_writer_put() and
+ * object_writer_sync(), with -EHOSTUNREACH for -ERR_TOO_WIDE */
 MUST_CHECK int object_copier_run(struct object_copier *copier,
                                  struct object_copy *copy,
                                  struct object_info *ret_info);

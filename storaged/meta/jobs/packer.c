@@ -242,7 +242,7 @@ static int store_pack(const struct packer_scan *scan,
 static bool is_failure_of_group(int rc)
 {
     return rc == -EIO || rc == -ENOKEY || rc == -ENOSPC || rc == -ETIMEDOUT ||
-           rc == -EHOSTUNREACH;
+           rc == -EHOSTUNREACH || rc == -EAGAIN;
 }
 
 static int pack_group(const struct packer_scan *scan,
@@ -265,7 +265,7 @@ static int pack_group(const struct packer_scan *scan,
     }
     backoff_set_add(scan->failed, group_of(items), 0,
                     clock_mono_ms() + scan->retry_ms);
-    if (log_limit_allow(&limit, 600000, &n_dropped)) {
+    if (rc != -EAGAIN && log_limit_allow(&limit, 600000, &n_dropped)) {
         log_warn("cannot pack small files, they stay in the metadata for now "
                  "shard=%" PRIu32 " error=\"%s\"",
                  shard_number(scan->mover->shard), err_text(rc));

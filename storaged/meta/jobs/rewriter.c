@@ -375,6 +375,14 @@ static int rewrite_file(struct rewriter *rewriter,
     if (rc == 0) {
         rc = rewrite_range(rewriter, note, 0, note->size);
     }
+    /* A return to the hot tier does not wait for room. Clients request it again
+     * while the file is in use. */
+    if (rc == -EAGAIN && (note->why & META_REWRITE_HOT) != 0) {
+        struct meta_rewrite_item rest = *note;
+
+        rest.why &= ~(uint32_t)META_REWRITE_HOT;
+        return rewrite_file(rewriter, &rest);
+    }
     return rc != 0 ? rc : settle_note(rewriter, note);
 }
 
@@ -663,6 +671,7 @@ static int init_job(void *state)
     rewriter->scanned_ms = clock_mono_ms() - QUIET_MS_MAX;
     rewriter->mover =
         (struct extent_mover){ .shard = rewriter->job.shard,
+                               .job = &rewriter->job,
                                .copier = rewriter->job.host->copier,
                                .rate_meter = &rewriter->rate_meter,
                                .is_stopping = is_stopping,

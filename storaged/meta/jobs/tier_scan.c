@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -10,7 +11,6 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
-#include "common/object/write_outage.h"
 #include "common/sorted.h"
 #include "common/thread/backoff.h"
 
@@ -19,13 +19,15 @@
 #define FUTURE_NS (60 * SECOND_NS)
 
 /* The pause between passes: this time, plus this multiple of the time
- * that the pass has searched. It is shorter while a class spills. */
+ * that the pass has searched. It is shorter while a class spills, or narrow
+ * data waits. */
 #define PAUSE_MS           5000
 #define PAUSE_FACTOR       100
 #define PAUSE_MS_PER_PIECE 5
-#define SPILLING_DIVISOR   10
+#define URGENCY_DIVISOR    10
 
 #define BACK_OFF_MS_MAX 120000
+#define WARNING_MS      600000
 
 /* Even a full class keeps data that was used more recently. */
 #define EVICTION_NS_MIN (10 * SECOND_NS)
@@ -43,7 +45,6 @@ struct search {
     int64_t now_ns;
     int64_t age_max_ns; /* of any hot data */
     uint32_t target;    /* the plan's policy */
-    bool is_shared;     /* the plan is of one object, which clones share */
 
     /* Of the current object. */
     size_t n_before; /* pieces of earlier objects in the plan */
@@ -84,9 +85,6 @@ static bool fits(const struct search *search,
         ino_realm(piece->ino) != ino_realm(plan->pieces[0].ino)) {
         return false;
     }
-    if (piece->live > piece->object.size) {
-        return search->n_before == 0;
-    }
     return (piece->died != 0) == (plan->pieces[0].died != 0) &&
            piece->length <= OBJECT_SIZE_MAX - plan->bytes;
 }
@@ -104,6 +102,13 @@ static uint32_t choose_wide(struct search *search, const struct meta_use *use)
                : policy_for_writes(use->policy, cluster_classes_spilling(map));
 }
 
+static bool has_cold_tier(const struct search *search,
+                          const struct meta_use *use)
+{
+    return policy_has_tiers(use->policy) &&
+           policy_shape(policy_cold(use->policy)) != search->tier;
+}
+
 static void visit(void *context, const struct meta_use *use)
 {
     struct search *search = context;
@@ -114,8 +119,7 @@ static void visit(void *context, const struct meta_use *use)
         is_narrow ? choose_wide(search, use) : policy_cold(use->policy);
 
     search->scan->n_pieces++;
-    if (!is_narrow && (!policy_has_tiers(use->policy) ||
-                       policy_shape(target) == search->tier)) {
+    if (!is_narrow && !has_cold_tier(search, use)) {
         return;
     }
     /* A snapshot stays encrypted if its file no longer is. */
@@ -128,10 +132,34 @@ static void visit(void *context, const struct meta_use *use)
         assert(plan->n < REWRITE_PIECES_MAX);
         assert(plan->n > 0 || plan->bytes == 0);
         search->target = target;
-        search->is_shared = piece->live > piece->object.size;
         plan->pieces[plan->n++] = *piece;
         plan->bytes += piece->length;
     }
+}
+
+/* Take the current object's pieces out of the plan that share bytes with `use`,
+ * if that is in use. */
+static void keep_shared(void *context, const struct meta_use *use)
+{
+    struct search *search = context;
+    struct rewrite_plan *plan = search->plan;
+    uint64_t start = use->piece.object_offset;
+    size_t n = search->n_before;
+
+    if (!has_cold_tier(search, use) || is_due(search, use)) {
+        return;
+    }
+    for (size_t i = n; i < plan->n; i++) {
+        const struct meta_piece *piece = &plan->pieces[i];
+
+        if (piece->object_offset < start + use->piece.length &&
+            start < piece->object_offset + piece->length) {
+            plan->bytes -= piece->length;
+        } else {
+            plan->pieces[n++] = *piece;
+        }
+    }
+    plan->n = n;
 }
 
 /* Whether the last plan has left its first piece where it was, as it does while
@@ -154,14 +182,17 @@ static int add_object(struct meta_reader *reader,
 {
     int rc;
 
-    assert(!search->has_more && !search->is_shared);
+    assert(!search->has_more);
     search->n_before = search->plan->n;
     search->is_in_use = false;
     rc = meta_read_uses(reader, id, visit, search);
-    if ((search->is_shared && search->is_in_use) || is_repeated(search)) {
+    if (rc == 0 && search->is_in_use && search->plan->n > search->n_before) {
+        rc = meta_read_uses(reader, id, keep_shared, search);
+    }
+    if (search->plan->n == 0 || is_repeated(search)) {
         search->plan->n = 0;
         search->plan->bytes = 0;
-        search->is_shared = search->has_more = false;
+        search->has_more = false;
     }
     if (rc == 0 && !search->has_more) {
         search->scan->after = *id;
@@ -181,8 +212,7 @@ static int fill_plan(struct meta_reader *reader, struct search *search)
 
     search->plan->n = 0;
     search->plan->bytes = 0;
-    for (size_t i = 0;
-         i < n && rc == 0 && !search->has_more && !search->is_shared; i++) {
+    for (size_t i = 0; i < n && rc == 0 && !search->has_more; i++) {
         rc = add_object(reader, search, &ids[i]);
     }
     return rc == 0 && n == 0 ? -ENOENT : rc;
@@ -190,8 +220,24 @@ static int fill_plan(struct meta_reader *reader, struct search *search)
 
 DEFINE_ORDER(by_position, struct meta_piece, p, p->died, p->ino, p->offset);
 
-/* An unreadable object must not keep the others of its plan hot. `from` is
- * where the search for the plan began. */
+/* Status already shows the narrow data that waits. */
+static void note_refusal(const struct search *search, struct shard *shard)
+{
+    static struct log_limit limit;
+    uint64_t n_dropped;
+
+    if (search->tier == META_TIER_NARROW) {
+        search->scan->has_left_narrow = true;
+    } else if (log_limit_allow(&limit, WARNING_MS, &n_dropped)) {
+        log_warn(
+            "cannot move data to its cold tier, which lacks nodes or space "
+            "shard=%" PRIu32,
+            shard_number(shard));
+    }
+}
+
+/* An object that is unreadable or not admitted must not hold up the others of
+ * its plan. `from` is where the search for the plan began. */
 static int carry_out(const struct search *search,
                      const struct extent_mover *mover,
                      struct object_id from)
@@ -203,19 +249,23 @@ static int carry_out(const struct search *search,
 
     scan->first = plan->pieces[0];
     SORT(plan->pieces, plan->n, by_position);
-    rc = search->is_shared ? extent_mover_run_shared(mover, plan)
-                           : extent_mover_run(mover, plan, false);
-    if (rc == -EIO && object_id_compare(&scan->first.object.id, &last) != 0) {
+    rc = extent_mover_run(mover, plan, search->tier == META_TIER_NARROW);
+    if ((rc == -EIO || rc == -EAGAIN || rc == -ENOSPC) &&
+        object_id_compare(&scan->first.object.id, &last) != 0) {
         scan->after = from;
         scan->singly_until = last;
         scan->first.ino = 0;
+        return 0;
+    }
+    if (rc == -EAGAIN) {
+        note_refusal(search, mover->shard);
     }
     scan->refused_ms = rc == 0 ? 0 : scan->refused_ms;
-    return rc == -EIO ? 0 : rc;
+    return rc == -EIO || rc == -EAGAIN ? 0 : rc;
 }
 
 /* A copy with missing blocks could be less safe than narrow data. That copy
- * therefore needs all nodes, and is skipped while some are known to be down. */
+ * therefore needs all nodes. */
 static int move_plan(const struct search *search,
                      const struct extent_mover *mover,
                      struct object_id from)
@@ -228,11 +278,6 @@ static int move_plan(const struct search *search,
     paced.can_wait = cluster_classes_spilling(search->map) == 0;
     if (search->tier == META_TIER_NARROW) {
         policy->min_write = policy->k + policy->m;
-        if (write_outage_effect(object_copier_objio(mover->copier), policy,
-                                NULL) != OUTAGE_NONE) {
-            search->scan->first = search->plan->pieces[0];
-            return 0;
-        }
     }
     return carry_out(search, &paced, from);
 }
@@ -240,13 +285,15 @@ static int move_plan(const struct search *search,
 static void end_pass(struct tier_scan *scan, const struct cluster_map *map)
 {
     /* A disk that has stalled once must not postpone a small pass for long. */
-    int64_t pause_ms = PAUSE_MS + MIN(scan->queries_ns / 1000000 * PAUSE_FACTOR,
-                                      scan->n_pieces * PAUSE_MS_PER_PIECE);
+    int64_t pause_ms =
+        PAUSE_MS + MIN(scan->queries_ns / 1000000 * PAUSE_FACTOR,
+                       scan->n_pieces * PAUSE_MS_PER_PIECE) /
+                       (scan->has_left_narrow ? URGENCY_DIVISOR : 1);
     struct tier_scan next = { .refused_ms = scan->refused_ms };
 
     next.due_ms =
         clock_mono_ms() +
-        pause_ms / (cluster_classes_spilling(map) != 0 ? SPILLING_DIVISOR : 1);
+        pause_ms / (cluster_classes_spilling(map) != 0 ? URGENCY_DIVISOR : 1);
     for (uint32_t i = 0; i < DISK_CLASSES; i++) {
         if (map->classes[i].spill == GABION__SPILL__SPILL_FULL) {
             next.evicts_ms[i] = scan->evicts_ms[i] != 0

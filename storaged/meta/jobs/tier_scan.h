@@ -16,9 +16,10 @@ struct tier_scan {
     struct object_id singly_until; /* after a failure, each has its own plan */
     struct meta_piece first;       /* of the last plan */
     int64_t due_ms;                /* of the next step */
-    int64_t queries_ns; /* the time that the pass has spent searching */
-    int64_t n_pieces;   /* that it has examined */
-    int64_t refused_ms; /* the last pause for a refused copy; 0: none */
+    int64_t queries_ns;   /* the time that the pass has spent searching */
+    int64_t n_pieces;     /* that it has examined */
+    bool has_left_narrow; /* because its move was not admitted */
+    int64_t refused_ms;   /* the last pause for a refused copy; 0: none */
 
     /* By class: the longest time without use of the data that has stayed hot,
      * in this pass and in the previous one. */
@@ -33,7 +34,8 @@ struct tier_scan {
 int64_t tier_scan_age_ns(int64_t time_ns, int64_t now_ns);
 
 /* Search a portion, and move at most one plan. `plan` is scratch space.
- * Errors: -EALREADY no step is due; those of extent_mover_run(), except -EIO */
+ * Errors: -EALREADY no step is due; those of extent_mover_run(), except -EIO
+ * and -EAGAIN */
 MUST_CHECK int tier_scan_step(struct tier_scan *scan,
                               const struct cluster_map *map,
                               const struct extent_mover *mover,

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "storaged/meta/jobs/move_admission.h"
 #include "storaged/meta/planner/planner_internal.h"
 
 /* The nodes of a class fill evenly, so only a few are queried. */
@@ -16,12 +17,6 @@
 
 /* A node that merely restarts does not count as failed. */
 #define FAILED_AFTER_MS 5000
-
-/* The free space that a hot tier leaves for metadata, repair and the writes in
- * flight: a tenth, within these limits. Spilling ends at one and a half times
- * as much. */
-#define HEADROOM_MIN (UINT64_C(16) << 20)
-#define HEADROOM_MAX (UINT64_C(256) << 30)
 
 /* Spilling begins only if the cold nodes have this many times the space at
  * which it ends. */
@@ -46,6 +41,7 @@ static uint32_t count_needed(const struct cluster_map *map, uint32_t disk_class)
     return n;
 }
 
+/* Spilling ends at one and a half times the headroom. */
 static bool is_full(const struct cluster_space *sample,
                     const struct cluster_class *state,
                     size_t n_up)
@@ -55,9 +51,7 @@ static bool is_full(const struct cluster_space *sample,
     assert(sample->n <= n_up);
     for (size_t i = 0; i < sample->n; i++) {
         const struct node_space *node = &sample->nodes[i];
-        uint64_t wanted =
-            MIN(MAX((node->available + node->stored) / 10, HEADROOM_MIN),
-                HEADROOM_MAX);
+        uint64_t wanted = move_admission_headroom(node);
 
         wanted += state->spill == GABION__SPILL__SPILL_FULL ? wanted / 2 : 0;
         n_low += node->is_known && node->available < wanted;

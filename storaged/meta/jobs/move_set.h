@@ -1,0 +1,55 @@
+/* What carrying out a rewrite plan copies, and which extents then refer to the
+ * copy.
+ *
+ * What is shared stays shared. Bytes that several pieces have are copied once.
+ * The extents of other files and of snapshots that have them *follow*, unless
+ * their policy asks for another coding than that of the copy. */
+#pragma once
+
+#include "storaged/meta/jobs/rewrite_plan.h"
+
+/* An object that is copied from. */
+struct move_source {
+    struct object_info object;
+    uint64_t live;   /* of the object; each clone counts */
+    uint64_t moved;  /* of those bytes */
+    uint64_t copied; /* shared bytes count once */
+    bool is_held;    /* a backup keeps it after the move */
+};
+
+/* A part of an extent that moves. */
+struct moved_extent {
+    uint64_t ino;
+    uint64_t died; /* as in struct meta_piece */
+    uint64_t offset;
+    uint64_t length;
+    uint64_t old_offset; /* in the source */
+    uint64_t new_offset; /* in the copy */
+    uint32_t source_index;
+    uint32_t range_index; /* private */
+};
+
+struct move_set {
+    struct rewrite_plan ranges; /* the copy; empty if all has moved already */
+    bool has_offsets; /* the copy may be other than the extents concatenated */
+    struct moved_extent *extents; /* owned: by died, ino and offset */
+    size_t n_extents;
+    size_t capacity;
+    struct move_source sources[REWRITE_PIECES_MAX];
+    size_t n_sources;
+};
+
+/* Work out the set of a plan that is not empty. That of inline pieces has only
+ * `ranges`. `defaults` is as in policy_to_objio(). Without `can_share`, which
+ * needs FEATURE_LEVEL_CLASSES, each piece gets its own copy and none follows.
+ * Errors: those of meta_read_uses() */
+MUST_CHECK int move_set_new(struct meta_reader *reader,
+                            const struct rewrite_plan *plan,
+                            const struct objio_policy *defaults,
+                            bool can_share,
+                            struct move_set **ret_set);
+void move_set_free(struct move_set *set); /* NULL is allowed */
+
+/* Whether the copy has another coding or class than the object. */
+bool move_set_recodes(const struct move_set *set,
+                      const struct object_info *object);
