@@ -1,1 +1,1 @@
-sim_sources += files('classes.c', 'room.c', 'user.c')
+sim_sources += files('classes.c', 'moves.c', 'room.c', 'user.c')
