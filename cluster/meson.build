@@ -59,6 +59,7 @@ cluster_sources = files(
   'time/agreed_time.c',
   'time/clock_poll.c',
   'time/clock_vote.c',
+  'time/expiry_clock.c',
   'trash/trash_rules.c',
   'usage/quota.c',
   'usage/slot_count.c',

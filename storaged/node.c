@@ -172,6 +172,8 @@ enum data_fault node_check(struct node *node, struct errmsg *msg)
         errmsg_set(msg, "cannot open the metadata: %s",
                    err_text(node->meta_error));
         fault = DATA_FAULT_SPORADIC;
+    } else if (fault == DATA_FAULT_NONE) {
+        clock_keeper_save(&node->clock, false);
     }
     return fault;
 }
@@ -211,6 +213,7 @@ void node_stop(struct node *node)
     metadata_close(node->meta);
     pace_watch_stop(node->pace);
     agreed_time_stop(node->time);
+    clock_keeper_save(&node->clock, true);
     map_tracker_stop(node->maps);
     rpc_server_stop(node->server, STOP_GRACE_MS);
 }

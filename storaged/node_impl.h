@@ -8,6 +8,7 @@
 #include "storaged/join/formation.h"
 #include "storaged/node.h"
 #include "storaged/node_report.h"
+#include "storaged/state/clock_keeper.h"
 
 /* In order of creation; released in reverse. */
 struct node {
@@ -37,6 +38,7 @@ struct node {
     struct conf_watch *conf_watch;       /* owned; may be NULL */
     struct callers *callers;             /* owned */
     struct expiry expiry;
+    struct clock_keeper clock;
     struct node_report report;
     struct cluster_metrics health;
     struct feature_service features;

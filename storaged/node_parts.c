@@ -398,6 +398,7 @@ static int make_server(struct node *node,
     node->features =
         (struct feature_service){ config->map->id, node->superblock };
     feature_service_bind(&node->features, &bindings);
+    clock_keeper_bind(&node->clock, &bindings);
     pace_watch_bind(node->pace, &bindings);
     block_service_bind(node->blocks, &bindings);
     restore_service_bind(node->restores, &bindings);
@@ -476,6 +477,8 @@ int node_parts_new(struct node *node,
         rc = make_client(node);
     }
     if (rc == 0) {
+        clock_keeper_init(&node->clock, config->data, config->map->id,
+                          node->time);
         rc = data_keys_new(config->id, config->keys, config->map, &node->keys);
     }
     if (rc == 0 && config->local_nodes != NULL) {

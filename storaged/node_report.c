@@ -125,6 +125,7 @@ void node_report_send(void *context,
     if (agreed_time_get(report->time, &reply->agreed_ns) != 0) {
         reply->agreed_ns = 0;
     }
+    reply->expiry_ns = agreed_time_get_clock(report->time).time_ms * 1000000;
     if (message->clock_only) {
         rpc_reply(request, &reply->base, NULL, 0, 0);
         return;

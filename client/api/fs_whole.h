@@ -563,15 +563,15 @@ void fs_whole_unlock(struct fs_mutex *mutex);
 MUST_CHECK int fs_whole_await_mutexes(struct client *client,
                                       uint64_t directory);
 
-/* Get the time on which a majority of the nodes' hosts agree
- * (cluster/time/agreed_time.h), in nanoseconds since the epoch. Whatever
- * deletes by age must use it. It costs at most one RPC per second, and blocks
- * for about two seconds if nodes are unresponsive. For a timestamp, use
- * clock_real_ns().
+/* Get the time of the nodes' expiry clock (cluster/time/expiry_clock.h), in
+ * nanoseconds since the epoch. Whatever deletes by age must use it. It costs at
+ * most one RPC per second, and blocks for about two seconds if nodes are
+ * unresponsive. For a timestamp, use clock_real_ns().
  *
  * Errors: -EAGAIN  There is no agreement: delete nothing, and retry later. */
-MUST_CHECK int fs_agreed_time(struct client *client, int64_t *ret_ns);
+MUST_CHECK int fs_expiry_time(struct client *client, int64_t *ret_ns);
 
-/* As fs_agreed_time(), but it measures and blocks only if the last periodic
- * measurement has left no agreed time. For the path of a request. */
+/* Get the agreed time (cluster/time/agreed_time.h), at which periods begin. It
+ * measures and blocks only if the last periodic measurement has left none.
+ * Errors: -EAGAIN */
 MUST_CHECK int fs_agreed_time_cached(struct client *client, int64_t *ret_ns);

@@ -504,17 +504,24 @@ static int connect_all(struct client *client, struct errmsg *msg)
     return rc;
 }
 
-int fs_agreed_time(struct client *client, int64_t *ret_ns)
+int fs_expiry_time(struct client *client, int64_t *ret_ns)
 {
-    agreed_time_refresh(map_watch_time(client->watch));
-    return agreed_time_get(map_watch_time(client->watch), ret_ns);
+    struct agreed_time *time = map_watch_time(client->watch);
+
+    agreed_time_refresh(time);
+    *ret_ns = agreed_time_get_expiry(time).due_ms * 1000000;
+    return *ret_ns != 0 ? 0 : -EAGAIN;
 }
 
 int fs_agreed_time_cached(struct client *client, int64_t *ret_ns)
 {
-    int rc = agreed_time_get(map_watch_time(client->watch), ret_ns);
+    struct agreed_time *time = map_watch_time(client->watch);
 
-    return rc == 0 ? 0 : fs_agreed_time(client, ret_ns);
+    if (agreed_time_get(time, ret_ns) == 0) {
+        return 0;
+    }
+    agreed_time_refresh(time);
+    return agreed_time_get(time, ret_ns);
 }
 
 int fs_connect(const struct client_config *config,

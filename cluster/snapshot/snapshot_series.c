@@ -73,6 +73,32 @@ void snapshot_series_close(struct snapshot_series *series)
     free(series->keeps);
 }
 
+int snapshot_series_distrust(struct snapshot_series *series,
+                             const Gabion__SnapshotSchedule *schedule,
+                             int64_t time_ms)
+{
+    struct times times = { NULL, 0 };
+    bool *keeps = calloc(series->n + 1, sizeof *keeps);
+    int rc = keeps != NULL ? 0 : -ENOMEM;
+
+    for (size_t i = 0; rc == 0 && i < series->n; i++) {
+        if (series->snapshots[i]->created_ms <= time_ms) {
+            rc = add_time(&times, series->snapshots[i]->created_ms);
+        }
+    }
+    if (rc == 0) {
+        snapshot_schedule_keep(schedule, times.ms, times.n, keeps);
+    }
+    for (size_t i = 0, j = 0; rc == 0 && i < series->n; i++) {
+        if (series->snapshots[i]->created_ms <= time_ms) {
+            series->keeps[i] |= keeps[j++];
+        }
+    }
+    free(times.ms);
+    free(keeps);
+    return rc;
+}
+
 const Gabion__Snapshot *snapshot_series_newest(
     const Gabion__ListSnapshotsReply *list,
     uint64_t directory)

@@ -20,6 +20,13 @@ MUST_CHECK int snapshot_series_init(struct snapshot_series *series,
                                     int64_t end_ms);
 void snapshot_series_close(struct snapshot_series *series);
 
+/* Also keep what the schedule would keep without the snapshots that are dated
+ * after `time_ms`, so that a wrong date displaces no other snapshot. */
+MUST_CHECK int snapshot_series_distrust(
+    struct snapshot_series *series,
+    const Gabion__SnapshotSchedule *schedule,
+    int64_t time_ms);
+
 /* The newest snapshot of a directory's series, or NULL. */
 const Gabion__Snapshot *snapshot_series_newest(
     const Gabion__ListSnapshotsReply *list,

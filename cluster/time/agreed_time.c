@@ -58,6 +58,8 @@ struct agreed_time {
     int64_t fresh_until_ms;
     int64_t due_ms; /* of the next measurement */
     int last_rc;    /* of the last one; the worker reads it without the lock */
+    struct expiry_clock expiry;
+    int64_t ran_ms; /* when that was last advanced, by clock_mono_ms() */
 };
 
 static int64_t read_local_boot_ns(void)
@@ -70,7 +72,42 @@ static bool has_stepped_locked(const struct agreed_time *time)
     return llabs(read_local_boot_ns() - time->local_boot_ns) > STEP_NS;
 }
 
+/* Bring the expiry clock up to date, and raise it to `confirmed_ms`. Returns
+ * the agreed time in milliseconds, or 0.
+ *
+ * The length of a suspend comes from the hardware clock, which may be wrong, so
+ * it is no running time. */
+static int64_t advance_locked(struct agreed_time *time, int64_t confirmed_ms)
+{
+    int64_t now_ms = clock_mono_ms();
+    int64_t agreed_ms = (time->boot_ns + clock_boot_ns()) / NS_PER_MS;
+
+    expiry_clock_run(&time->expiry, MAX(now_ms - time->ran_ms, 0));
+    time->ran_ms = now_ms;
+    if (clock_boot_ms() >= time->valid_until_ms || agreed_ms <= 0) {
+        return 0;
+    }
+    expiry_clock_raise(&time->expiry, MIN(confirmed_ms, agreed_ms));
+    expiry_clock_follow(&time->expiry, agreed_ms);
+    return agreed_ms;
+}
+
 /* ---------------------------------------------------------------- measuring */
+
+/* The other nodes vouch for the time in which this one was down or did not
+ * exist. A client has no clock of its own. */
+static void adopt_expiry_locked(struct agreed_time *time)
+{
+    int64_t boot_ns = time->poll.expiry_boot_ns;
+
+    if (time->config.node == 0) {
+        time->expiry = (struct expiry_clock){ 0 };
+    }
+    (void)advance_locked(time,
+                         boot_ns != INT64_MIN
+                             ? MAX((boot_ns + clock_boot_ns()) / NS_PER_MS, 1)
+                             : 0);
+}
 
 static int64_t find_period_ms(const struct agreed_time *time)
 {
@@ -133,6 +170,7 @@ static void measure(struct agreed_time *time, bool has_stepped)
         }
         time->valid_until_ms = time->corrects_until_ms;
         clock_correct(time->boot_ns);
+        adopt_expiry_locked(time);
     } else if (rc == -ERANGE) {
         time->valid_until_ms = 0;
     }
@@ -182,6 +220,47 @@ int agreed_time_get(struct agreed_time *time, int64_t *ret_ns)
         worker_wake(&time->worker);
     }
     return rc;
+}
+
+struct expiry_time agreed_time_get_expiry(struct agreed_time *time)
+{
+    int64_t agreed_ms = clock_local_ns() / NS_PER_MS;
+
+    if (time == NULL) {
+        return (struct expiry_time){ agreed_ms, agreed_ms, 0 };
+    }
+    LOCK_GUARD(&time->lock);
+    agreed_ms = advance_locked(time, 0);
+    return (struct expiry_time){
+        .agreed_ms = agreed_ms,
+        .due_ms = expiry_clock_read(time->expiry.time_ms, agreed_ms),
+        .steady_since_ms =
+            MAX(agreed_ms - expiry_clock_steady_ms(&time->expiry), 0),
+    };
+}
+
+struct expiry_clock agreed_time_get_clock(struct agreed_time *time)
+{
+    if (time == NULL) {
+        return (struct expiry_clock){ .time_ms = clock_local_ns() / NS_PER_MS };
+    }
+    LOCK_GUARD(&time->lock);
+    (void)advance_locked(time, 0);
+    return time->expiry;
+}
+
+void agreed_time_set_clock(struct agreed_time *time,
+                           const struct expiry_clock *clock)
+{
+    LOCK_GUARD(&time->lock);
+    time->expiry = *clock;
+    time->ran_ms = clock_mono_ms();
+}
+
+int agreed_time_confirm(struct agreed_time *time, int64_t time_ms)
+{
+    LOCK_GUARD(&time->lock);
+    return advance_locked(time, MAX(time_ms, 0)) != 0 ? 0 : -EAGAIN;
 }
 
 bool agreed_time_is_disputed(struct agreed_time *time)

@@ -1,6 +1,7 @@
 /* The agreed time: the time on which a majority of the nodes' hosts agree
- * (clock_vote.h). Whatever deletes by age, ends a lock or issues a certificate
- * uses it, and waits while there is none. See docs/design/clocks.md.
+ * (clock_vote.h). Whatever begins a period or issues a certificate uses it, and
+ * waits while there is none. Periods end by the expiry clock (expiry_clock.h),
+ * which follows it. See docs/design/clocks.md.
  *
  * A worker measures it periodically, and again when the local wall clock has
  * been set. In between it advances with clock_boot_ns(), so the local wall
@@ -17,6 +18,7 @@
 #include <stdio.h>
 
 #include "cluster/map/cluster_map.h"
+#include "cluster/time/expiry_clock.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
@@ -49,6 +51,27 @@ void agreed_time_free(struct agreed_time *time);
  * Errors: -EAGAIN  The clocks disagree, or too few hosts have replied lately.
  *                  `*ret_ns` is left alone. */
 MUST_CHECK int agreed_time_get(struct agreed_time *time, int64_t *ret_ns);
+
+/* The times for deleting, in milliseconds since the epoch. */
+struct expiry_time {
+    int64_t agreed_ms; /* periods begin at it; 0: there is none */
+    int64_t due_ms;    /* periods up to it are over; 0 without `agreed_ms` */
+    /* The agreed time has not jumped since then, so a period that began later
+     * is over by `agreed_ms`. Only for nodes. */
+    int64_t steady_since_ms;
+};
+
+/* Does not block. */
+struct expiry_time agreed_time_get_expiry(struct agreed_time *time);
+
+/* A node's expiry clock, which also runs without an agreed time. */
+struct expiry_clock agreed_time_get_clock(struct agreed_time *time);
+void agreed_time_set_clock(struct agreed_time *time,
+                           const struct expiry_clock *clock);
+
+/* Advance the expiry clock to `time_ms`, but not beyond the agreed time.
+ * Errors: -EAGAIN there is none */
+MUST_CHECK int agreed_time_confirm(struct agreed_time *time, int64_t time_ms);
 
 /* Whether there is no agreed time because clocks differ, and not merely because
  * hosts are unreachable. */

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "cluster/map/id_list.h"
 #include "cluster/map/topology.h"
@@ -34,6 +35,7 @@ struct query {
     int64_t sent_ns;
     struct clock_reading wall;
     struct clock_reading agreed;
+    struct clock_reading expiry;
 };
 
 /* `time_ns` was read at some moment between `sent_ns` and now. */
@@ -64,6 +66,7 @@ static void take_reply(struct rpc_call *call)
     if (call->rc == 0 && reply->error == 0) {
         query->wall = to_reading(reply->now_ns, query->sent_ns);
         query->agreed = to_reading(reply->agreed_ns, query->sent_ns);
+        query->expiry = to_reading(reply->expiry_ns, query->sent_ns);
     }
     query->is_open = false;
 }
@@ -84,7 +87,7 @@ static void await_reply(struct rpc_queue *queue,
 }
 
 /* Query `n` nodes at once. `queries` is zeroed. */
-static void run_queries(const struct clock_poll *poll,
+static void run_queries(struct clock_poll *poll,
                         uint64_t cluster,
                         const struct cluster_node *nodes,
                         struct query *queries,
@@ -114,13 +117,19 @@ static void run_queries(const struct clock_poll *poll,
         }
     }
     for (size_t i = 0; i < n; i++) {
+        const struct clock_reading *expiry = &queries[i].expiry;
+
         await_reply(queue, &queries[i], start_ms + CLOCK_POLL_MS);
+        if (expiry->is_known) { /* errors must not add up from node to node */
+            poll->expiry_boot_ns =
+                MAX(poll->expiry_boot_ns, expiry->offset_ns - expiry->error_ns);
+        }
     }
 }
 
 /* The first choice is the preferred leader of shard 0, to which a client is
  * connected anyway. */
-static struct clock_reading query_source(const struct clock_poll *poll,
+static struct clock_reading query_source(struct clock_poll *poll,
                                          const struct cluster_map *map)
 {
     const struct cluster_node *node = cluster_map_node(
@@ -256,6 +265,7 @@ int clock_poll_run(struct clock_poll *poll,
     bool is_same;
     int rc;
 
+    poll->expiry_boot_ns = INT64_MIN;
     if (poll->self == 0) {
         agreed = query_source(poll, map);
     }

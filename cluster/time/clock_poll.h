@@ -17,6 +17,9 @@ struct clock_poll {
     uint32_t source; /* private, at first 0: a node that had the agreed time */
     unsigned n_failures; /* private, at first 0: measurements in a row */
     size_t n_read;       /* result: the clocks in the last vote */
+    /* Result: the furthest expiry clock of the nodes that have replied, less
+     * clock_boot_ns(); INT64_MIN: none has one. */
+    int64_t expiry_boot_ns;
 };
 
 /* Set `*ret_boot_ns` to the agreed time at which clock_boot_ns() was zero.

@@ -6,6 +6,7 @@
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "common/config.h"
+#include "ctl/cluster/confirm_time.h"
 #include "ctl/cluster/create.h"
 #include "ctl/node/node.h"
 #include "ctl/policy/nines.h"
@@ -15,6 +16,7 @@ static const char help[] =
     "gabion cluster create DIR HOST... [--data DIR,...] [--metadata DIR]\n"
     "                      [--policy POLICY | --nines N] [--disks N] [--zone ZONE]\n"
     "gabion cluster spread [--json]\n"
+    "gabion cluster confirm-time [--yes]\n"
     "\n"
     "Nodes, clients and administrators authenticate with TLS 1.3. Each needs an\n"
     "identity: a file with a private key and a certificate that is signed by the\n"
@@ -30,6 +32,10 @@ static const char help[] =
     "                  cluster survives, and a join command for each other host\n"
     "  cluster spread  spread blocks and metadata replicas over the hosts, online.\n"
     "                  This is needed only if gabion status warns about it\n"
+    "  cluster confirm-time\n"
+    "                  let the trash, locks and other periods expire by the nodes'\n"
+    "                  date now, and not a day after a shutdown or a jump of the\n"
+    "                  clocks. It shows that date and asks, unless --yes is given\n"
     "\n"
     "Options of cluster create:\n"
     DATA_OPTIONS
@@ -222,6 +228,8 @@ static const struct tree_command subcommands[] = {
       .flags = TREE_LOCAL, .parse_operand = parse_hosts, .check = check_create,
       .run = run_create },
     { "spread", .run = node_spread },
+    { "confirm-time", .options = { "yes" }, .flags = TREE_NO_JSON,
+      .run = confirm_time_run },
     { 0 },
 };
 

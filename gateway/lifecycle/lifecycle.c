@@ -171,7 +171,7 @@ static void visit_bucket(struct lifecycle *lifecycle, const char *name)
     }
     if (error == S3_OK && pass.bucket->settings->lifecycle != NULL &&
         !store_is_mirrored(pass.store, pass.bucket->info.ino) &&
-        fs_agreed_time(pass.store->client, &now_ns) == 0) {
+        fs_expiry_time(pass.store->client, &now_ns) == 0) {
         pass.now_s = now_ns / NS_PER_S;
         error =
             is_due(&pass) ? lock_and_work(lifecycle, &request, &pass) : S3_OK;

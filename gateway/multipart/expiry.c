@@ -147,7 +147,7 @@ static int64_t run_pass(void *context)
     struct upload_expiry *expiry = context;
     uint64_t root;
     int64_t period_ms = MAX(expiry->idle_ms_max / 4, PERIOD_MS_MIN);
-    int rc = fs_agreed_time(expiry->store->client, &expiry->now_ns);
+    int rc = fs_expiry_time(expiry->store->client, &expiry->now_ns);
 
     if (rc != 0) {
         return MIN(period_ms, RETRY_MS_MAX);

@@ -1,5 +1,6 @@
 storaged_sources += files(
   'bad_sector.c',
+  'clock_keeper.c',
   'conf_watch.c',
   'data_dir.c',
   'data_keys.c',

@@ -97,7 +97,8 @@ int archive_retention_update(struct store *store,
     retention.n_kept = request->n_kept;
     /* A clock that was ahead must not suspend the retention for years. */
     retention.spared_until_ms = MIN(retention.spared_until_ms, end_ms);
-    if (request->skips_grace || request->now_ms >= retention.spared_until_ms ||
+    if (request->skips_grace ||
+        request->now_ms - request->lag_ms >= retention.spared_until_ms ||
         retention.spared_number == 0) {
         retention.spared_number = 0;
         retention.spared_until_ms = 0;

@@ -21,6 +21,7 @@ struct archive_retention_request {
     uint32_t last_number; /* of the backups from before this run, or 0 */
     int64_t now_ms;       /* the cluster's time */
     bool skips_grace;
+    int64_t lag_ms; /* of the expiry clock, by which the grace ends */
 };
 
 /* Record the request. If it shortens the retention, the earlier backups are

@@ -8,6 +8,7 @@
 #include "common/checksum.h"
 #include "common/terminal/path_print.h"
 
+#include "client/api/fs_whole.h"
 #include "client/bulk/bulk.h"
 #include "transfer/archive/archive_damage.h"
 #include "transfer/archive/archive_hold.h"
@@ -495,15 +496,20 @@ static int find_spared(const struct sender *sender,
 {
     const struct archive_send_config *config = sender->config;
     Gabion__ListSnapshotsReply *list = NULL;
+    int64_t expiry_ns = 0;
     int rc = snapshot_client_list(config->cluster, true, &list, msg);
 
+    if (rc == 0 && fs_expiry_time(config->send->client, &expiry_ns) != 0) {
+        expiry_ns = 0; /* no grace ends */
+    }
     if (rc == 0) {
         const struct archive_retention_request request = {
             .source = sender->source,
             .n_kept = config->n_kept,
             .last_number = sender->last_number,
             .now_ms = list->now_ms,
-            .skips_grace = config->skips_grace
+            .skips_grace = config->skips_grace,
+            .lag_ms = list->now_ms - expiry_ns / 1000000,
         };
 
         rc = archive_retention_update(config->store, &request, ret_retention,

@@ -101,10 +101,12 @@ static uint64_t wanted_size(const struct feed_service *service)
 }
 
 /* A time beyond every limit is from a wrong clock. */
-static bool is_kept(const struct meta_feed_state *state, int64_t agreed_ms)
+static bool is_kept(const struct meta_feed_state *state,
+                    struct expiry_time time)
 {
-    return state->until_ms > agreed_ms &&
-           (agreed_ms == 0 || state->until_ms - agreed_ms < 2 * KEEP_MS_MAX);
+    return state->until_ms > time.due_ms &&
+           (time.agreed_ms == 0 ||
+            state->until_ms - time.agreed_ms < 2 * KEEP_MS_MAX);
 }
 
 /* Start, prolong or end the recording. */
@@ -112,13 +114,14 @@ static int adjust(struct feed_service *service, const struct cluster_map *map)
 {
     const struct meta_feed_state *state = &service->state;
     Gabion__ChangeFeed op = GABION__CHANGE_FEED__INIT;
-    int64_t now_ns = clock_real_ns();
-    bool is_agreed = agreed_time_get(service->job.host->time, &now_ns) == 0;
+    struct expiry_time time = agreed_time_get_expiry(service->job.host->time);
+    int64_t now_ms =
+        time.agreed_ms != 0 ? time.agreed_ms : clock_real_ns() / 1000000;
     int rc;
 
     if (clock_mono_ms() < service->listened_ms + KEEP_MS_MIN ||
-        is_kept(state, is_agreed ? now_ns / 1000000 : 0)) {
-        op.until_ms = wanted_until_ms(service, now_ns / 1000000);
+        is_kept(state, time)) {
+        op.until_ms = wanted_until_ms(service, now_ms);
         op.size_max = wanted_size(service);
         op.n_reuses = cluster_reuse_count(map);
         if (state->epoch != 0 && op.until_ms == state->until_ms &&

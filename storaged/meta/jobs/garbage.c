@@ -547,8 +547,7 @@ static void collect_loans_and_trash(struct garbage *garbage)
     garbage->loans_wait_ms =
         loans_collect(&garbage->loans, garbage->job.shard, &query);
     garbage->trash_wait_ms =
-        trash_expiry_run(garbage->job.shard, &query,
-                         retention_expiry_now_ms(garbage->job.host->time));
+        trash_expiry_run(garbage->job.shard, &query, garbage->job.host->time);
 }
 
 /* Whether to wait for more garbage. The first portion of a pass is at hand.

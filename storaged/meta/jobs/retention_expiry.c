@@ -14,9 +14,7 @@
 
 int64_t retention_expiry_now_ms(struct agreed_time *time)
 {
-    int64_t now_ns;
-
-    return agreed_time_get(time, &now_ns) == 0 ? MAX(now_ns / 1000000, 0) : 0;
+    return agreed_time_get_expiry(time).due_ms;
 }
 
 int retention_expiry_run(struct shard *shard,

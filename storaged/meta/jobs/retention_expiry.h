@@ -1,5 +1,5 @@
 /* Ends the retention periods of a shard's files (meta_retention.h) by the
- * agreed time. The garbage collector runs it. */
+ * expiry clock. The garbage collector runs it. */
 #pragma once
 
 #include <stdint.h>

@@ -6,6 +6,7 @@
 
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_series.h"
+#include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
@@ -143,17 +144,24 @@ static int expire(struct snapshotter *snapshotter,
                   const Gabion__SnapshotSchedule *schedule,
                   size_t *budget)
 {
-    int64_t agreed_ms = snapshotter_agreed_ms(snapshotter);
+    int64_t expiry_ms = snapshotter_expiry_ms(snapshotter);
     struct snapshot_series series;
     int rc = snapshot_series_init(&series, snapshotter->catalog.list, schedule,
                                   0, 0);
 
+    /* The expiry clock also runs while there is no agreed time. */
+    if (rc == 0) {
+        rc = snapshot_series_distrust(
+            &series, schedule,
+            agreed_time_get_clock(snapshotter->job.host->time).time_ms +
+                EXPIRY_CLOCK_TOLERANCE_MS);
+    }
     for (size_t i = 0; rc == 0 && *budget > 0 && i < series.n; i++) {
         const Gabion__Snapshot *snapshot = series.snapshots[i];
 
         if (!series.keeps[i] &&
-            !snapshot_series_is_spared(schedule, snapshot, agreed_ms) &&
-            snapshot_check_delete(snapshot, agreed_ms, NULL) == 0 &&
+            !snapshot_series_is_spared(schedule, snapshot, expiry_ms) &&
+            snapshot_check_delete(snapshot, expiry_ms, NULL) == 0 &&
             snapshot_readers_check(snapshotter, snapshot, true, NULL) == 0) {
             rc = snapshot_delete(snapshotter, snapshot);
             --*budget;

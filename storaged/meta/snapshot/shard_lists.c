@@ -58,7 +58,7 @@ static void compare(struct repair *repair,
                     const Gabion__ReadHistoryReply *history)
 {
     const Gabion__ListSnapshotsReply *list = repair->snapshotter->catalog.list;
-    int64_t agreed_ms = snapshotter_agreed_ms(repair->snapshotter);
+    int64_t expiry_ms = snapshotter_expiry_ms(repair->snapshotter);
     size_t j = 0;
 
     for (size_t i = 0; i < history->n_snapshot &&
@@ -73,7 +73,7 @@ static void compare(struct repair *repair,
         }
         is_known =
             j < list->n_snapshot && list->snapshot[j]->number == listed->number;
-        if (!is_known && listed->locked_until_ms <= agreed_ms) {
+        if (!is_known && listed->locked_until_ms <= expiry_ms) {
             add_change(repair, listed->number, 0);
         } else if (is_known && listed->locked_until_ms <
                                    list->snapshot[j]->locked_until_ms) {

@@ -323,7 +323,7 @@ static int check_delete(const struct snapshotter *snapshotter,
                         const Gabion__Snapshot *snapshot,
                         struct errmsg *msg)
 {
-    int rc = snapshot_check_delete(snapshot, snapshotter_agreed_ms(snapshotter),
+    int rc = snapshot_check_delete(snapshot, snapshotter_expiry_ms(snapshotter),
                                    msg);
 
     return rc != 0 ? rc

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "cluster/snapshot/backup_job.h"
+#include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/rpc/rpc_caller.h"
@@ -30,14 +31,15 @@ int snapshotter_load_map(struct snapshotter *snapshotter)
     return rc;
 }
 
-int64_t snapshotter_agreed_ms(const struct snapshotter *snapshotter)
+int64_t snapshotter_expiry_ms(const struct snapshotter *snapshotter)
 {
     return retention_expiry_now_ms(snapshotter->job.host->time);
 }
 
 int64_t snapshotter_now_ms(const struct snapshotter *snapshotter)
 {
-    int64_t agreed_ms = snapshotter_agreed_ms(snapshotter);
+    int64_t agreed_ms =
+        agreed_time_get_expiry(snapshotter->job.host->time).agreed_ms;
 
     return agreed_ms != 0 ? agreed_ms : clock_real_ns() / 1000000;
 }
@@ -47,7 +49,8 @@ int snapshotter_lock_end(const struct snapshotter *snapshotter,
                          int64_t *ret_until_ms,
                          struct errmsg *msg)
 {
-    int64_t agreed_ms = snapshotter_agreed_ms(snapshotter);
+    int64_t agreed_ms =
+        agreed_time_get_expiry(snapshotter->job.host->time).agreed_ms;
 
     if (agreed_ms == 0) {
         errmsg_set(

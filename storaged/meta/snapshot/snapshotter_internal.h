@@ -34,8 +34,8 @@ struct snapshotter {
 /* Replace `map` by the one in the replica's database. */
 MUST_CHECK int snapshotter_load_map(struct snapshotter *snapshotter);
 
-/* The time on which the nodes agree, or 0. */
-int64_t snapshotter_agreed_ms(const struct snapshotter *snapshotter);
+/* The time by which locks and graces end; 0 while the nodes agree on none. */
+int64_t snapshotter_expiry_ms(const struct snapshotter *snapshotter);
 
 /* The agreed time or else the local one, because a recovery must also work
  * while the nodes agree on none. */

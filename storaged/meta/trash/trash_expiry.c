@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "cluster/meta/trash_key.h"
+#include "cluster/time/agreed_time.h"
 #include "cluster/trash/trash_rules.h"
 #include "common/clock.h"
 #include "storaged/meta/shard/shard_job.h"
@@ -18,10 +19,14 @@
 /* The agreed time may step, or come back after a disagreement. */
 #define WAIT_MS_MAX 10000
 
+/* See run_recent(). */
+#define RECENT_MS (INT64_C(3) * WAIT_MS_MAX)
+
 struct run {
     struct shard *shard; /* borrowed */
     struct trash_rules rules;
-    int64_t now_ms;   /* agreed, at `began_ms` */
+    struct expiry_time time; /* at `began_ms` */
+    int64_t now_ms;   /* the scan ends with the entries that are due by it */
     int64_t began_ms; /* clock_mono_ms() */
     int64_t wait_ms;
     unsigned n_ops;
@@ -39,6 +44,10 @@ static bool decide(struct run *run, Gabion__TrashEntry *entry)
         run->wait_ms = MIN(run->wait_ms, entry->until_ms - run->now_ms);
         return false;
     }
+    if (entry->until_ms > run->time.due_ms &&
+        entry->since_ms < run->time.steady_since_ms) {
+        return false;
+    }
     if (entry->until_ms != 0) {
         entry->until_ms = 0;
         return true;
@@ -50,7 +59,7 @@ static bool decide(struct run *run, Gabion__TrashEntry *entry)
         return false;
     }
     if (keep_s > 0) {
-        entry->since_ms = run->now_ms + clock_mono_ms() - run->began_ms;
+        entry->since_ms = run->time.agreed_ms + clock_mono_ms() - run->began_ms;
         entry->until_ms = entry->since_ms + INT64_C(1000) * keep_s;
     }
     return true;
@@ -124,11 +133,23 @@ static int run_pages(struct run *run)
     return rc != 0 ? rc : run->walk_rc;
 }
 
+/* While the expiry clock lags, a period that began after the jump ends on time.
+ * Older entries would be read again by each run, so this covers only the latest
+ * ends. An entry that it misses waits for the expiry clock. */
+static int run_recent(struct run *run)
+{
+    run->now_ms = run->time.agreed_ms;
+    run->after = (Gabion__TrashEntry){ .until_ms = run->now_ms - RECENT_MS,
+                                       .key.data = run->after_key };
+    return run_pages(run);
+}
+
 int64_t trash_expiry_run(struct shard *shard,
                          const struct object_query *query,
-                         int64_t now_ms)
+                         struct agreed_time *agreed)
 {
     static struct log_limit limit;
+    const struct expiry_time time = agreed_time_get_expiry(agreed);
     struct run run = {
         .shard = shard,
         .rules = { .call = { .rpc = query->rpc,
@@ -136,12 +157,16 @@ int64_t trash_expiry_run(struct shard *shard,
                              .should_abort = query->should_abort,
                              .context = query->context },
                    .timeout_ms = CALL_MS },
-        .now_ms = now_ms,
+        .time = time,
+        .now_ms = time.due_ms,
         .began_ms = clock_mono_ms(),
         .wait_ms = WAIT_MS_MAX,
     };
     int rc = run_pages(&run);
 
+    if (rc == 0 && time.due_ms < time.agreed_ms) {
+        rc = run_recent(&run);
+    }
     if (rc != -EINPROGRESS && rc != -ERR_SLOT_MOVED && rc != -EAGAIN) {
         shard_job_report(shard, &limit, "cannot examine the trash", rc);
     }

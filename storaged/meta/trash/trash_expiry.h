@@ -5,9 +5,11 @@
 #include "storaged/meta/shard/shard.h"
 #include "storaged/scrub/object_query.h"
 
-/* Do what is due at the agreed time `now_ms`. If that is 0, no period begins or
+struct agreed_time;
+
+/* Do what is due. Without an agreed time, no period begins or
  * ends. `query` leads to the other shards. Errors are logged. Returns the
  * milliseconds until the next run, or -1: until a name is removed. */
 int64_t trash_expiry_run(struct shard *shard,
                          const struct object_query *query,
-                         int64_t now_ms);
+                         struct agreed_time *agreed);

@@ -1,6 +1,6 @@
 #!/bin/bash
 # A wrong clock on a node, a mount or a gateway is reported. It affects neither file times,
-# nor connections, nor the expiry of uploads.
+# nor connections, nor expiry. If all clocks are wrong, expiry waits for a confirmation.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 # shellcheck source=tests/mount/clock_lib.sh
@@ -16,6 +16,28 @@ at = dict(Bucket="docs", Key="key")
 }
 has_upload() {
     s3 'exit(not s3.list_multipart_uploads(Bucket="docs").get("Uploads"))'
+}
+in_trash() {
+    gabion trash list "/$1" >"$work/trash" || fail "the trash cannot be listed"
+    contains "$1/file" <"$work/trash"
+}
+has_expired() {
+    ! in_trash "$1"
+}
+# discard DIRECTORY PERIOD
+discard() {
+    mkdir "$mnt/$1"
+    echo kept | dd of="$mnt/$1/file" conv=fsync status=none
+    gabion trash set "/$1" --keep "$2" >/dev/null
+    rm "$mnt/$1/file"
+    sync "$mnt/$1"
+    in_trash "$1" || fail "$1/file is not in the trash"
+}
+has_snapshots() {
+    [ "$(gabion snapshot list /plan | grep -c auto)" = "$1" ]
+}
+expiry_lags() {
+    { gabion status || true; } | contains -E '^expiry: (29|30) days behind'
 }
 stamps_now() {
     touch "$mnt/probe" && is_now "$(stat -c %Y "$mnt/probe")"
@@ -59,6 +81,12 @@ has_upload || fail "a wrong clock has expired an upload"
 cluster stop s3-2
 
 echo "without agreement, expiry waits"
+discard week 7d
+mkdir "$mnt/plan"
+gabion snapshot create /week locked >/dev/null
+gabion snapshot lock /week@locked --for 7d --yes >/dev/null
+gabion snapshot schedule /plan --every 1d --last 1 >/dev/null
+wait_until 60 has_snapshots 1 || fail "the schedule takes no snapshot"
 set_clocks $((30 * day)) 2
 set_clocks $((60 * day)) 3
 await_agreement 0
@@ -66,7 +94,27 @@ with_clock fast cluster start s3-2
 await_log s3-2/log "no majority of the hosts' clocks"
 await_status "'no agreed time: only 1 of 3 clocks agree' in warnings"
 has_upload || fail "an upload has expired without an agreed time"
+
+echo "all clocks are a month ahead, also after a crash of all nodes"
 set_clocks $((30 * day)) 1 3 mount
+wait_until 60 expiry_lags || fail "status does not show that expiry waits"
+for id in 1 2 3; do cluster kill $id; done
+for id in 1 2 3; do with_clock $id cluster start $id; done
+await_agreement 1
+discard brief 3s
+wait_until 60 has_expired brief || fail "a period that began after the jump does not end"
+wait_until 60 has_snapshots 2 || fail "a snapshot with a wrong date has displaced another"
+in_trash week || fail "a wrong date has emptied the trash"
+wait_until 60 with_clock fast has_upload 2>/dev/null || fail "a wrong date has expired an upload"
+! gabion snapshot delete /week@locked 2>/dev/null || fail "a wrong date has ended a lock"
+
+echo "the administrator confirms the date"
+gabion cluster confirm-time --yes >/dev/null 2>&1 || fail "the time cannot be confirmed"
+wait_until 60 has_expired week || fail "the trash does not expire"
+wait_until 60 has_snapshots 1 || fail "the old snapshot stays"
+gabion snapshot delete /week@locked >/dev/null
+cluster stop s3-2 # its next pass is far off
+with_clock fast cluster start s3-2
 await_log s3-2/log "removed an abandoned upload"
 
 echo "each write changes a ctime that is in the future"

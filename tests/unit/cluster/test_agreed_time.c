@@ -85,10 +85,64 @@ START_TEST(a_majority_of_hosts_decides)
 }
 END_TEST
 
+#define HOUR_MS  INT64_C(3600000)
+#define DAY_MS   (24 * HOUR_MS)
+#define START_MS (20000 * DAY_MS)
+
+START_TEST(a_jump_counts_after_a_day_unless_it_is_taken_back)
+{
+    struct expiry_clock clock = { 0 };
+    int64_t wrong_ms = _i == 0 ? 30 * DAY_MS : 0;
+
+    expiry_clock_follow(&clock, START_MS);
+    expiry_clock_follow(&clock, START_MS + 30 * DAY_MS);
+    expiry_clock_run(&clock, DAY_MS - 1);
+    expiry_clock_follow(&clock, START_MS + DAY_MS - 1 + wrong_ms);
+    ck_assert_int_eq(clock.time_ms, START_MS + DAY_MS - 1);
+    expiry_clock_run(&clock, 1);
+    ck_assert_int_eq(clock.time_ms, START_MS + DAY_MS + wrong_ms);
+    ck_assert_uint_eq(clock.n_jumps, 0);
+}
+END_TEST
+
+/* The server runs for a third of the time, in 1 or 48 parts a day. */
+START_TEST(each_shutdown_waits_on_its_own)
+{
+    const int64_t on_ms = 8 * HOUR_MS / (_i == 0 ? 1 : 48);
+    struct expiry_clock clock = { 0 };
+    int64_t now_ms = START_MS;
+
+    for (; now_ms < START_MS + 60 * DAY_MS; now_ms += 3 * on_ms) {
+        expiry_clock_follow(&clock, now_ms);
+        ck_assert_int_le(now_ms - clock.time_ms, (_i == 0 ? 2 : 4) * DAY_MS);
+        expiry_clock_run(&clock, on_ms);
+    }
+    expiry_clock_follow(&clock, now_ms + 30 * DAY_MS);
+    expiry_clock_run(&clock, DAY_MS - 1);
+    ck_assert_int_lt(clock.time_ms, now_ms + DAY_MS);
+}
+END_TEST
+
+START_TEST(small_jumps_count_at_once_but_do_not_add_up)
+{
+    const int64_t step_ms = EXPIRY_CLOCK_TOLERANCE_MS;
+    struct expiry_clock clock = { 0 };
+
+    for (int64_t i = 0; i < 40; i++) {
+        int64_t now_ms = START_MS + i * step_ms;
+
+        expiry_clock_follow(&clock, now_ms);
+        ck_assert_int_eq(expiry_clock_read(clock.time_ms, now_ms),
+                         i < 2 ? now_ms : START_MS);
+    }
+}
+END_TEST
+
 static struct fake {
     struct rpc_server *server;
     atomic_int ahead_s;
     atomic_int agreed_ahead_s; /* 0: it has no agreed time */
+    atomic_int expiry_ahead_s; /* 0: it has no expiry clock */
 } fakes[NODES];
 
 static struct cluster_map *map;
@@ -104,6 +158,9 @@ static void serve(struct rpc_request *rpc, void *context)
     reply.now_ns = clock_local_ns() + fake->ahead_s * NS_PER_S;
     if (fake->agreed_ahead_s != 0) {
         reply.agreed_ns = clock_local_ns() + fake->agreed_ahead_s * NS_PER_S;
+    }
+    if (fake->expiry_ahead_s != 0) {
+        reply.expiry_ns = clock_local_ns() + fake->expiry_ahead_s * NS_PER_S;
     }
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
@@ -126,6 +183,7 @@ static void setup(void)
         map->nodes[i].incarnation = 1;
         fakes[i].ahead_s = 0;
         fakes[i].agreed_ahead_s = 0;
+        fakes[i].expiry_ahead_s = 0;
         ck_assert_int_eq(
             rpc_server_new(&(struct rpc_guard){ .listen = addresses[i] },
                            &method, 1, 1, &fakes[i].server, &msg),
@@ -206,6 +264,31 @@ START_TEST(a_client_takes_the_result_of_any_node_and_not_its_clock)
 }
 END_TEST
 
+/* As a client, and as a node that is new under a wrong date. */
+START_TEST(the_expiry_clock_comes_from_the_other_nodes)
+{
+    for (size_t i = 0; i < NODES; i++) {
+        fakes[i].ahead_s = fakes[i].agreed_ahead_s = 30 * DAY;
+        fakes[i].expiry_ahead_s = DAY;
+    }
+    start((uint32_t)_i);
+    await_result(0, 30 * DAY);
+    ck_assert(is_ahead(agreed_time_get_expiry(agreed).due_ms * 1000000, DAY));
+}
+END_TEST
+
+START_TEST(a_confirmation_ends_at_the_agreed_time)
+{
+    start(1);
+    await_result(0, 0);
+    fakes[1].ahead_s = fakes[2].ahead_s = DAY;
+    await_result(0, DAY);
+    ck_assert(is_ahead(agreed_time_get_expiry(agreed).due_ms * 1000000, 0));
+    ck_assert_int_eq(agreed_time_confirm(agreed, INT64_MAX), 0);
+    ck_assert(is_ahead(agreed_time_get_expiry(agreed).due_ms * 1000000, DAY));
+}
+END_TEST
+
 START_TEST(a_node_alone_has_no_time)
 {
     int64_t now_ns;
@@ -267,6 +350,10 @@ int main(void)
 
     tcase_add_loop_test(vote, a_majority_of_hosts_decides, 0,
                         sizeof votes / sizeof *votes);
+    tcase_add_loop_test(vote, a_jump_counts_after_a_day_unless_it_is_taken_back,
+                        0, 2);
+    tcase_add_loop_test(vote, each_shutdown_waits_on_its_own, 0, 2);
+    tcase_add_test(vote, small_jumps_count_at_once_but_do_not_add_up);
     suite_add_tcase(suite, vote);
     tcase_set_timeout(rpc, 120);
     tcase_add_checked_fixture(rpc, setup, teardown);
@@ -274,6 +361,8 @@ int main(void)
                         0, 2);
     tcase_add_loop_test(
         rpc, a_client_takes_the_result_of_any_node_and_not_its_clock, 0, NODES);
+    tcase_add_loop_test(rpc, the_expiry_clock_comes_from_the_other_nodes, 0, 2);
+    tcase_add_test(rpc, a_confirmation_ends_at_the_agreed_time);
     tcase_add_test(rpc, a_node_alone_has_no_time);
     tcase_add_loop_test(
         rpc, a_large_cluster_reads_more_clocks_until_the_vote_is_clear, 0,

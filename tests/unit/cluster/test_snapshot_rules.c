@@ -146,6 +146,25 @@ START_TEST(a_full_schedule_ranks_above_a_growing_one)
 }
 END_TEST
 
+START_TEST(a_snapshot_with_a_wrong_date_displaces_no_other)
+{
+    Gabion__Snapshot all[] = { { .created_ms = FRIDAY_MS - DAY_MS },
+                               { .created_ms = FRIDAY_MS },
+                               { .created_ms = FRIDAY_MS + 30 * DAY_MS } };
+    const Gabion__Snapshot *snapshots[] = { all, all + 1, all + 2 };
+    bool keeps[] = { false, true, true };
+    struct snapshot_series series = { snapshots, keeps, 3 };
+
+    schedule.daily = 2;
+    ck_assert_int_eq(
+        snapshot_series_distrust(&series, &schedule, all[2].created_ms), 0);
+    ck_assert(!keeps[0]);
+    ck_assert_int_eq(snapshot_series_distrust(&series, &schedule, FRIDAY_MS),
+                     0);
+    ck_assert(keeps[0] && keeps[1] && keeps[2]);
+}
+END_TEST
+
 START_TEST(shorter_rules_spare_the_present_snapshots_for_a_day)
 {
     const Gabion__SnapshotSchedule *const olds[] = {
@@ -201,6 +220,7 @@ int main(void)
     tcase_add_loop_test(
         tcase, shorter_rules_spare_the_present_snapshots_for_a_day, 0, 4);
     tcase_add_test(tcase, the_hold_of_a_reader_expires_whatever_the_clock_does);
+    tcase_add_test(tcase, a_snapshot_with_a_wrong_date_displaces_no_other);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

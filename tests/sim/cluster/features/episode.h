@@ -128,7 +128,7 @@ void episode_write(struct episode *episode,
 extern const struct feature feature_locks;
 extern const struct feature feature_diff, feature_restore, feature_rollback,
     feature_backup, feature_convert, feature_usage, feature_quota,
-    feature_trash, feature_expiry, feature_schedule, feature_objects,
-    feature_counter, feature_retention, feature_policy, feature_access,
-    feature_directory, feature_stream, feature_prefixes, feature_stat,
-    feature_replace, feature_calls;
+    feature_trash, feature_wrong_date, feature_expiry, feature_schedule,
+    feature_objects, feature_counter, feature_retention, feature_policy,
+    feature_access, feature_directory, feature_stream, feature_prefixes,
+    feature_stat, feature_replace, feature_calls;

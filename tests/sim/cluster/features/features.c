@@ -13,14 +13,14 @@
 #define RETRY_NS  (5 * SECOND)
 
 static const struct feature *const features[] = {
-    &feature_locks,    &feature_diff,      &feature_restore,
-    &feature_rollback, &feature_backup,    &feature_convert,
-    &feature_usage,    &feature_quota,     &feature_trash,
-    &feature_expiry,   &feature_schedule,  &feature_objects,
-    &feature_counter,  &feature_retention, &feature_policy,
-    &feature_access,   &feature_directory, &feature_stream,
-    &feature_prefixes, &feature_stat,      &feature_replace,
-    &feature_calls,
+    &feature_locks,    &feature_diff,       &feature_restore,
+    &feature_rollback, &feature_backup,     &feature_convert,
+    &feature_usage,    &feature_quota,      &feature_trash,
+    &feature_expiry,   &feature_schedule,   &feature_objects,
+    &feature_counter,  &feature_retention,  &feature_policy,
+    &feature_access,   &feature_directory,  &feature_stream,
+    &feature_prefixes, &feature_stat,       &feature_replace,
+    &feature_calls,    &feature_wrong_date,
 };
 
 #define N_FEATURES (sizeof features / sizeof(void *))
@@ -34,7 +34,8 @@ static struct wait_queue ended;
 static bool has_periods(const struct feature *feature)
 {
     return feature == &feature_trash || feature == &feature_expiry ||
-           feature == &feature_schedule || feature == &feature_retention;
+           feature == &feature_schedule || feature == &feature_retention ||
+           feature == &feature_wrong_date;
 }
 
 /* It is a volume, so that its snapshots keep no other data. */
@@ -45,7 +46,10 @@ void features_prepare(void)
     for (size_t i = 0; i < N_FEATURES && has_features; i++) {
         char *flag = sim_format("op.feature.%s", features[i]->name);
 
-        if (choose_flag(flag, features[i]->percent)) {
+        /* A lock that begins under the wrong date would last a month. */
+        if (choose_flag(flag, features[i]->percent) &&
+            (features[i] != &feature_wrong_date ||
+             !sim_cluster.needs_right_time)) {
             chosen[n_chosen++] = features[i];
             sim_cluster.needs_right_time |= has_periods(features[i]);
         }

@@ -296,7 +296,7 @@ int objects_retain(struct client *client, void *argument)
     EXPECT(episode, fs_whole_remove(client, name, if_still(&info), NULL),
            -EPERM);
 
-    MUST(episode, fs_agreed_time(client, &agreed_ns));
+    MUST(episode, fs_agreed_time_cached(client, &agreed_ns));
     retain.retention.mode = FS_RETENTION_COMPLIANCE;
     retain.retention.until_ms = (agreed_ns + 3 * SECOND) / MILLISECOND;
     retain.sets_period = true;

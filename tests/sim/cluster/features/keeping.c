@@ -3,7 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/cluster/admin/cluster.h"
 #include "tests/sim/cluster/admin/command.h"
+#include "tests/sim/cluster/admin/history.h"
 #include "tests/sim/cluster/features/manifest.h"
 
 /* -------------------------------------------------------------------- trash */
@@ -35,9 +37,8 @@ static size_t count_trash(struct episode *episode)
 }
 
 /* A fault can divide the work of a program into several removals. */
-static void run_trash(struct episode *episode)
+static void restore_trash(struct episode *episode, const struct manifest *tree)
 {
-    const struct manifest *tree = fill_trash(episode, "3000d");
     size_t n = count_trash(episode);
 
     episode_claim(episode, n == tree->n, "wrong number of entries",
@@ -45,6 +46,38 @@ static void run_trash(struct episode *episode)
     episode_gabion(episode, 0, "trash restore %s%s", tree->top,
                    episode_has_faults(episode) ? " --all" : "");
     episode->kept = manifest_expect(episode, tree, tree->top);
+}
+
+static void run_trash(struct episode *episode)
+{
+    restore_trash(episode, fill_trash(episode, "3000d"));
+}
+
+/* failures.md, "If most clocks are wrong". The first wait lets the leaders date
+ * the entries. */
+static void run_wrong_date(struct episode *episode)
+{
+    const struct manifest *tree = fill_trash(episode, "7d");
+    const int64_t step_ns = SECOND * 30 * 86400;
+    unsigned n_hosts = sim_cluster.n_hosts;
+
+    if (choose_flag("fault.wrong_date", 100)) {
+        struct event *event;
+
+        thread_sleep(2 * SECOND);
+        event = event_begin(EVENT_CLOCK, NULL);
+        trace(TRACE_STEPS, "fault: all hosts' clocks are a month ahead");
+        for (unsigned i = 0; i < n_hosts; i++) {
+            sim_cluster.hosts[i]->wall_error_ns += step_ns;
+        }
+        thread_sleep(12 * SECOND);
+        for (unsigned i = 0; i < n_hosts; i++) {
+            sim_cluster.hosts[i]->wall_error_ns -= step_ns;
+        }
+        trace(TRACE_STEPS, "fault ends: all hosts' clocks are a month ahead");
+        event_end(event);
+    }
+    restore_trash(episode, tree);
 }
 
 static void run_expiry(struct episode *episode)
@@ -126,6 +159,8 @@ static void clear_schedule(struct episode *episode)
 }
 
 const struct feature feature_trash = { "trash", 20, run_trash, clear_trash };
+const struct feature feature_wrong_date = { "wrong_date", 15, run_wrong_date,
+                                            clear_trash };
 const struct feature feature_expiry = { "expiry", 10, run_expiry, clear_trash };
 const struct feature feature_schedule = { "schedule", 15, run_schedule,
                                           clear_schedule };

@@ -332,6 +332,7 @@ static const struct {
     { "/gabion.Raft/Room", false, false },
     { "/gabion.Cluster/ReportLink", false, false },
     { "/gabion.Cluster/ReportNodes", false, false },
+    { "/gabion.Block/ConfirmTime", false, true },
     { "/gabion.Block/Gauge", false, false },
     { "/gabion.Rpc/Pace", true, true },
     { "/gabion.Rpc/Deliver", false, false },

@@ -272,16 +272,18 @@ START_TEST(a_shorter_or_unknown_retention_spares_backups_for_a_day)
         struct archive_retention_request request;
         uint32_t spared_number;
     } runs[] = {
-        { { 1, 14, 5, day, false }, 5 }, /* an archive of release 0.4.0 */
-        { { 1, 14, 6, 2 * day, false }, 0 },
-        { { 1, 15, 7, 2 * day, false }, 0 },
-        { { 1, 2, 8, 2 * day, false }, 8 },
-        { { 1, 2, 9, 3 * day - 1, false }, 8 },
-        { { 1, 2, 10, 3 * day, false }, 0 },
-        { { 3, 2, 11, 999 * day, false }, 11 }, /* another source and clock */
-        { { 3, 2, 12, 4 * day, false }, 11 },
-        { { 3, 2, 13, 5 * day, false }, 0 },
-        { { 3, 1, 14, 5 * day, true }, 0 },
+        { { 1, 14, 5, day, false, 0 }, 5 }, /* an archive of release 0.4.0 */
+        { { 1, 14, 6, 2 * day, false, 0 }, 0 },
+        { { 1, 15, 7, 2 * day, false, 0 }, 0 },
+        { { 1, 2, 8, 2 * day, false, 0 }, 8 },
+        { { 1, 2, 9, 3 * day - 1, false, 0 }, 8 },
+        { { 1, 2, 9, 33 * day, false, 30 * day + 1 }, 8 }, /* a wrong date */
+        { { 1, 2, 10, 3 * day, false, 0 }, 0 },
+        { { 3, 2, 11, 999 * day, false, 0 },
+          11 }, /* another source and clock */
+        { { 3, 2, 12, 4 * day, false, 0 }, 11 },
+        { { 3, 2, 13, 5 * day, false, 0 }, 0 },
+        { { 3, 1, 14, 5 * day, true, 0 }, 0 },
     };
 
     for (size_t i = 0; i < sizeof runs / sizeof *runs; i++) {

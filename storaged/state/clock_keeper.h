@@ -1,0 +1,31 @@
+/* Carries a node's expiry clock (cluster/time/expiry_clock.h) over restarts, in
+ * the file "clock" of its data directory, and serves ConfirmTime. A save that
+ * is lost only delays expiry. */
+#pragma once
+
+#include <limits.h>
+
+#include "cluster/time/agreed_time.h"
+#include "common/rpc/rpc_server.h"
+
+/* All members are private. */
+struct clock_keeper {
+    char dir[PATH_MAX];
+    uint64_t cluster;
+    struct agreed_time *time; /* borrowed */
+    int64_t saved_time_ms;    /* of the expiry clock, at the last attempt */
+    int64_t saved_at_ms;      /* clock_mono_ms() */
+};
+
+/* Give the stored clock to `time`, which has not been started. */
+void clock_keeper_init(struct clock_keeper *keeper,
+                       const char *dir,
+                       uint64_t cluster,
+                       struct agreed_time *time);
+
+void clock_keeper_bind(struct clock_keeper *keeper,
+                       struct rpc_bindings *bindings);
+
+/* Store the clock if that is due, or if `is_final`. Call it about every second,
+ * from one thread at a time. Blocks for as long as the disk does. */
+void clock_keeper_save(struct clock_keeper *keeper, bool is_final);
