@@ -166,13 +166,31 @@ static int find_margin(const struct cluster_status *status,
     return MAX(margin, least);
 }
 
-/* The margin of the objects that the leader has located, if all their absent
- * holders belong to one stripe. That can be so while blocks are misplaced,
- * although no partition has these nodes in common. */
-static int find_least_margin(const struct cluster_status *status,
-                             const Gabion__ShardStatsReply *reply)
+/* Count the absent nodes whose blocks a margin may include. */
+static int count_down_anywhere(const struct cluster_status *status)
 {
-    int least = INT_MAX;
+    int n = 0;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const struct cluster_node *node = &status->map->nodes[i];
+
+        n += !node->is_dead && node->incarnation != 0 &&
+             !has_blocks(&status->nodes[i]);
+    }
+    return n;
+}
+
+/* The margin of a shard's queued objects if all absent nodes that may have
+ * their blocks belong to one stripe. That can be so while blocks are misplaced,
+ * although no partition has these nodes in common. Only objects that were
+ * queued for skipping nodes of the present layout are known to be in place. */
+static int find_least_margin(const struct cluster_status *status,
+                             const struct replica_status *leader)
+{
+    const Gabion__ShardStatsReply *reply = leader->reply;
+    int n_anywhere = count_down_anywhere(status);
+    int least =
+        reply->n_margin_group > 0 ? INT_MAX : leader->margin - n_anywhere;
 
     for (size_t i = 0; i < reply->n_margin_group; i++) {
         const Gabion__MarginGroup *group = reply->margin_group[i];
@@ -181,6 +199,8 @@ static int find_least_margin(const struct cluster_status *status,
             least =
                 MIN(least, group->margin - count_absent(status, group->holder,
                                                         group->n_holder));
+        } else if (group->may_be_misplaced || group->n_lacking == 0) {
+            least = MIN(least, group->margin - n_anywhere);
         }
     }
     return least;
@@ -240,7 +260,7 @@ struct repair_status status_repair(const struct cluster_status *status)
         if (leader != NULL && leader->n_repair > 0) {
             repair.margin =
                 MIN(repair.margin, find_margin(status, leader, n_down));
-            least = MIN(least, find_least_margin(status, leader->reply));
+            least = MIN(least, find_least_margin(status, leader));
             repair.n_objects += leader->n_repair;
             repair.n_endangered += leader->n_endangered;
             repair.n_lost += leader->n_lost;

@@ -15,6 +15,7 @@
 #define GROUPS_MAX  256u
 
 struct survey {
+    bool is_complete;   /* a round has ended since the last reset */
     uint64_t next_mark; /* it covers the objects with lower marks */
     int32_t margin;     /* INT32_MAX: none of them is still marked */
     bool salvages;      /* as in ShardStatsReply */
@@ -42,6 +43,7 @@ struct heal_margins {
 
 static void begin_survey(struct survey *survey, uint64_t next_mark)
 {
+    survey->is_complete = false;
     survey->next_mark = next_mark;
     survey->margin = INT32_MAX;
     survey->salvages = false;
@@ -159,6 +161,7 @@ void heal_margins_end_round(struct heal_margins *margins)
 {
     LOCK_GUARD(&margins->lock);
     margins->last = margins->next;
+    margins->last.is_complete = true;
     margins->discounted = margins->dead;
 }
 
@@ -180,6 +183,7 @@ void heal_margins_amend(struct heal_margins *margins,
 struct report {
     const struct placement *placement; /* borrowed */
     Gabion__ShardStatsReply *reply;    /* borrowed */
+    bool has_survey;
     size_t n_objects;
 };
 
@@ -246,6 +250,7 @@ static int report_object(void *context, const struct meta_stored_object *object)
     group.margin = object->margin;
     group.lacking = skipped;
     group.n_lacking = list_skipped(report->placement, object, skipped);
+    group.may_be_misplaced = !report->has_survey;
     for (size_t i = 0; i < reply->n_margin_group; i++) {
         Gabion__MarginGroup *known = reply->margin_group[i];
 
@@ -281,6 +286,7 @@ void heal_margins_report(struct heal_margins *margins,
         return;
     }
     reply->salvages = survey.salvages;
+    report.has_survey = survey.is_complete;
     rc = meta_read_marked_since(reader, survey.next_mark, report_object,
                                 &report);
     if (rc == 0 && survey.margin != INT32_MAX) {

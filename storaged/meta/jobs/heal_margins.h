@@ -7,6 +7,8 @@
  * - Those that the healer's last round has located: the *survey*. Their margin
  *   counts only the blocks that were found, and the group lists their holders.
  * - Those marked since, by the assigned nodes that their writers had to skip.
+ *   Until the first round of a layout or a leader has ended, that is all marked
+ *   objects, and their blocks may be on any nodes.
  *
  * The survey is kept in memory. Thread-safe. */
 #pragma once

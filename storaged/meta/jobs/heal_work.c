@@ -43,6 +43,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/map/id_list.h"
 #include "common/clock.h"
 #include "common/object/stripe.h"
 #include "proto/stubs.pb-c.h"
@@ -96,11 +97,24 @@ uint32_t heal_object_assumed(const struct heal_object *object)
     return object->no_reply & ~object->found & ~object->stored.missing;
 }
 
+/* While blocks move, one node may have the only copies of several. */
+static int32_t deduct_shared(const struct heal_object *object, int32_t margin)
+{
+    int32_t n = object->n_unmatched;
+
+    for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
+        n += (object->home & ~object->found & 1u << i) != 0 &&
+             id_list_has32(object->sources, EC_BLOCKS_MAX, object->list[i]);
+    }
+    return MAX(margin - n, MIN(margin, 0));
+}
+
 int32_t heal_object_margin(const struct heal_object *object)
 {
     const struct meta_stored_object *stored = &object->stored;
-    int32_t least = heal_object_reachable_margin(object);
-    int32_t most = margin_with(object, heal_object_assumed(object));
+    int32_t least = deduct_shared(object, heal_object_reachable_margin(object));
+    int32_t most =
+        deduct_shared(object, margin_with(object, heal_object_assumed(object)));
 
     return stored->is_marked ? MIN(MAX(stored->margin, least), most) : most;
 }
@@ -217,6 +231,23 @@ static bool is_asked(const struct heal_work *work,
                : work->scope == HEAL_SPARES;
 }
 
+/* Match a node to one of the blocks that it has, if need be by giving earlier
+ * nodes other ones (Kuhn's algorithm). Returns whether that is possible.
+ * NOLINTNEXTLINE(misc-no-recursion): at most EC_BLOCKS_MAX levels */
+static bool match(uint32_t *matching, uint32_t held, uint32_t *tried)
+{
+    while ((held & ~*tried) != 0) {
+        int i = __builtin_ctz(held & ~*tried);
+
+        *tried |= 1u << i;
+        if (matching[i] == 0 || match(matching, matching[i], tried)) {
+            matching[i] = held;
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Note what a node has of an object. */
 static void note_held(const struct heal_work *work,
                       struct heal_object *object,
@@ -230,6 +261,9 @@ static void note_held(const struct heal_work *work,
     held &= heal_object_all(object);
     object->no_reply &= ~home;
     object->home |= held & home;
+    object->n_unmatched += __builtin_popcount(held & ~object->found) -
+                           match(object->matching, held, &(uint32_t){ 0 });
+    assert(object->n_unmatched >= 0);
     object->found |= held;
     for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
         if (held & 1u << i) {

@@ -43,9 +43,12 @@ struct heal_object {
     uint32_t no_reply;    /* blocks whose home node has not replied */
     uint32_t wanted;      /* blocks to restore, not attempted yet */
     uint32_t sources[EC_BLOCKS_MAX]; /* a node with block i; 0: none known */
-    enum heal_scope scope;           /* of the last round that included it */
-    struct heal_partial *partial;    /* owned; NULL: there are none */
-    bool is_parked;                  /* `list` is that of heal_parking.h */
+    /* A matching of nodes to blocks: all that the node for block i has. */
+    uint32_t matching[EC_BLOCKS_MAX];
+    int32_t n_unmatched;   /* blocks in `found` without a node of their own */
+    enum heal_scope scope; /* of the last round that included it */
+    struct heal_partial *partial; /* owned; NULL: there are none */
+    bool is_parked;               /* `list` is that of heal_parking.h */
 };
 
 struct heal_work {
@@ -103,6 +106,6 @@ bool heal_object_is_restorable(const struct heal_object *object);
  * their writer has stored them. */
 uint32_t heal_object_assumed(const struct heal_object *object);
 
-/* The margin to record. An assumed block counts as present, unless the recorded
- * margin implies that it is lost. */
+/* The margin to record, in which a node counts once. An assumed block counts as
+ * present, unless the recorded margin implies that it is lost. */
 int32_t heal_object_margin(const struct heal_object *object);

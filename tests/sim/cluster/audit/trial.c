@@ -4,7 +4,8 @@
  *    Nodes that are down stay down. Whatever fails later is thus the trial's
  *    own doing, and no writer can outdate a promise.
  * 2. In most trials the administrator begins to move data, slowly. In most,
- *    one node then fails on the word of status, and may be declared dead.
+ *    one node then fails on the word of status, and may be declared dead. In
+ *    others all nodes get zones, and a zone fails without any promise.
  * 3. A promise is obtained: from the first status that makes one, or from the
  *    success of a command that waits for redundancy or gives up a node.
  * 4. The worst set within that promise fails, and a new mount reads everything.
@@ -13,6 +14,7 @@
  * keys, and whether readers find blocks that are not in their place. */
 #include "tests/sim/cluster/audit/trial.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -202,6 +204,43 @@ static void begin_change(struct trial *trial)
     thread_sleep(rng_scale(&trial->rng, 100 * MILLISECOND, 3 * SECOND));
 }
 
+/* The pair of nodes that has the fewest replicas, so that the shards can still
+ * make a promise without it. */
+static unsigned find_spare_zone(const struct claim *claim)
+{
+    unsigned spare = 0;
+    int n_least = INT_MAX;
+
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        unsigned zone = claim->domains[DOMAIN_ZONE][i] & claim->up;
+        int n = 0;
+
+        for (unsigned j = 0; j < claim->n_shards; j++) {
+            n += __builtin_popcount(claim->shards[j].replicas & zone);
+        }
+        if (__builtin_popcount(zone) > 1 && n < n_least) {
+            n_least = n;
+            spare = zone;
+        }
+    }
+    return spare;
+}
+
+/* The nodes of a new zone share no partition, but may share the stripes that
+ * have yet to move. Status promises no zone then, but power can fail anyway. */
+static void lose_new_zone(struct trial *trial)
+{
+    move_delay_ns = 8 * PATIENCE_NS;
+    for (unsigned i = 0; i + 1 < sim_cluster.n_nodes; i += 2) {
+        (void)gabion_run(PATIENCE_NS, "node zone %u %u pair%u", i + 1, i + 2,
+                         i / 2);
+    }
+    thread_sleep(rng_scale(&trial->rng, 2 * SECOND, 6 * SECOND));
+    if (claim_fetch(&trial->claim)) {
+        fail_nodes(trial, find_spare_zone(&trial->claim));
+    }
+}
+
 /* ----------------------------------------------------------------- promises */
 
 /* monitoring.md: status makes promises for the cluster and for each class. */
@@ -316,6 +355,11 @@ static bool obtain_promise(struct trial *trial, struct promise *ret_promise)
 {
     uint64_t kind = rng_below(&trial->rng, 8);
 
+    if (trial->claim.n_losable[DOMAIN_NODE] > 1 && sim_cluster.n_nodes >= 6 &&
+        rng_one_in(&trial->rng, 2)) {
+        lose_new_zone(trial);
+        return ask_status(trial, ret_promise);
+    }
     if (kind == 0) {
         return ask_removal(trial, ret_promise);
     }

@@ -166,6 +166,30 @@ START_TEST(every_absent_holder_of_misplaced_blocks_counts)
 }
 END_TEST
 
+/* Without groups, and with one whose writers have skipped node 1 or none. */
+START_TEST(blocks_that_are_not_located_may_be_on_any_absent_node)
+{
+    static uint32_t skipped[] = { 1 };
+    static Gabion__MarginGroup group = GABION__MARGIN_GROUP__INIT;
+    static Gabion__MarginGroup *groups[] = { &group };
+    struct replica_status *leader;
+
+    scene_open(40, 40, 0);
+    leader = queue_objects();
+    group.margin = 2;
+    group.lacking = skipped;
+    group.n_lacking = group.may_be_misplaced = _i == 2;
+    leader->reply->margin_group = groups;
+    leader->reply->n_margin_group = _i > 0;
+    scene_take_down(0);
+    scene_assess();
+    ck_assert_int_eq(scene.n_losable, 1);
+    scene_take_down(20);
+    scene_assess();
+    ck_assert_int_eq(scene.n_losable, 0);
+}
+END_TEST
+
 START_TEST(only_a_lost_quorum_names_the_recovery)
 {
     scene_open(12, 1, 0);
@@ -265,6 +289,8 @@ int main(void)
     tcase_add_test(tcase, blocks_on_a_slower_class_are_reported);
     tcase_add_test(tcase, the_margin_is_unknown_after_a_death_during_a_drain);
     tcase_add_test(tcase, every_absent_holder_of_misplaced_blocks_counts);
+    tcase_add_loop_test(
+        tcase, blocks_that_are_not_located_may_be_on_any_absent_node, 0, 3);
     tcase_add_test(tcase, only_a_lost_quorum_names_the_recovery);
     tcase_add_test(tcase, a_change_is_foreseen);
     tcase_add_test(tcase, spilling_and_a_full_class_are_reported);

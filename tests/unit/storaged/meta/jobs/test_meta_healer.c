@@ -347,6 +347,20 @@ START_TEST(what_cannot_be_restored_is_told)
 }
 END_TEST
 
+START_TEST(a_node_with_two_blocks_counts_once_in_the_margin)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    healing_of(1, 0)->held[1] = 4;
+    healing_of(1, 2)->fails = true;
+    write_object(1, 3);
+    while (fixture_stats().n_endangered != 1) {
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert_int_eq(fixture_stats().margin, 0);
+}
+END_TEST
+
 /* Each batch of the healer ends only after another object has been written. */
 START_TEST(a_round_does_not_follow_a_writer)
 {
@@ -786,6 +800,7 @@ int main(void)
     tcase_add_test(tcase, busy_nodes_and_old_maps_are_waited_for);
     tcase_add_test(tcase, a_node_that_is_down_holds_up_only_its_own_objects);
     tcase_add_test(tcase, what_cannot_be_restored_is_told);
+    tcase_add_test(tcase, a_node_with_two_blocks_counts_once_in_the_margin);
     tcase_add_test(tcase,
                    objects_that_need_an_unresponsive_node_are_tried_singly);
     tcase_add_test(tcase, a_node_that_cannot_restore_is_asked_again);
