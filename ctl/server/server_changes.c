@@ -413,8 +413,7 @@ static int rebuild(struct server_nodes *nodes,
 
     if (rc == 0 && before.state != DISK_ACTIVE && !is_forced) {
         if (old != NULL) {
-            old->is_refused = true;
-            old->refusal = "it is being replaced";
+            server_nodes_withhold(nodes, old, "it is being replaced");
         }
         plan->kind = TASK_CHECK_LOSS;
         rc = run_task(nodes, plan, msg);

@@ -157,10 +157,12 @@ void server_disks_leave_out(struct server_disks *disks,
 {
     bool has_node = disk->node != 0;
 
-    (void)fprintf(stderr, "warning: a disk is left out: %s\n", why->text);
+    if (disk->refusal == NULL || strcmp(disk->refusal, why->text) != 0) {
+        (void)fprintf(stderr, "warning: a disk is left out: %s\n", why->text);
+        disk->refusal = arena_strdup(&disks->arena, why->text);
+    }
     server_disks_release(disks, disk);
     disk->is_refused = has_node;
-    disk->refusal = arena_strdup(&disks->arena, why->text);
 }
 
 int server_disks_scan(struct server_disks *disks,

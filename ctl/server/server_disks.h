@@ -130,7 +130,7 @@ void server_disks_suspect(struct server_disk *disk, bool is_suspect);
 /* Make a disk ABSENT. */
 void server_disks_release(struct server_disks *disks, struct server_disk *disk);
 
-/* server_disks_release() with a warning. */
+/* server_disks_release() with a warning, unless that is the same as before. */
 void server_disks_leave_out(struct server_disks *disks,
                             struct server_disk *disk,
                             const struct errmsg *why);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 
 #include "common/clock.h"
@@ -17,7 +18,12 @@
 #include "ctl/server/server_state.h"
 
 #define PROBE_MS 2000
-#define RETRY_MS 20000 /* for disks that are left out, while no node runs */
+
+/* The cause of a refusal may pass, as when a hung process ends. The pause until
+ * the next attempt is a quarter of the time for which the disk has been out. */
+#define RETRY_MS_MIN  4000
+#define RETRY_MS_MAX  300000
+#define RETRY_MS_DOWN 20000 /* the most while no node runs */
 
 /* A disk that the server has continued without needs new replicas. If those
  * filled it at once, the other disk would have to take over again. */
@@ -138,11 +144,45 @@ static int run_probe(const struct child *child)
                : EXIT_SUCCESS;
 }
 
+void server_nodes_withhold(struct server_nodes *nodes,
+                           struct server_disk *disk,
+                           const char *reason)
+{
+    disk->is_refused = true;
+    disk->refusal = reason;
+    nodes->list[disk - nodes->disks.list].retry_ms = INT64_MAX;
+}
+
 void server_nodes_retry(struct server_nodes *nodes)
 {
     for (size_t i = 0; i < nodes->disks.n; i++) {
         nodes->disks.list[i].is_refused = false;
+        nodes->list[i].retry_ms = 0;
     }
+}
+
+/* An attempt admits every OPEN disk, which would spoil a change in progress. */
+static bool may_retry(const struct server_nodes *nodes,
+                      const struct server_node *node)
+{
+    for (size_t i = 0; i < nodes->disks.n; i++) {
+        if (nodes->disks.list[i].state == DISK_OPEN) {
+            return false;
+        }
+    }
+    return clock_mono_ms() >= node->retry_ms;
+}
+
+static void plan_retry(const struct server_nodes *nodes,
+                       struct server_node *node)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    node->refused_ms = node->refused_ms != 0 ? node->refused_ms : now_ms;
+    node->retry_ms =
+        now_ms +
+        MIN(MAX((now_ms - node->refused_ms) / 4, RETRY_MS_MIN),
+            server_nodes_have_failed(nodes) ? RETRY_MS_DOWN : RETRY_MS_MAX);
 }
 
 static void attach(struct server_nodes *nodes, struct server_disk *disk)
@@ -162,10 +202,13 @@ static void attach(struct server_nodes *nodes, struct server_disk *disk)
             disk_outages_add(server_files_data(&nodes->disks, disk));
         }
         node->has_failed = false;
+        node->refused_ms = 0;
+        disk->refusal = NULL;
         server_nodes_retry(nodes);
     } else {
         server_disks_release(&nodes->disks, disk);
         disk->is_refused = true;
+        plan_retry(nodes, node);
     }
 }
 
@@ -173,6 +216,7 @@ static void handle_probe(struct server_nodes *nodes,
                          struct server_disk *disk,
                          int status)
 {
+    struct server_node *node = &nodes->list[disk - nodes->disks.list];
     bool is_full = WIFEXITED(status) && WEXITSTATUS(status) == EXIT_FULL;
     bool is_usable = status == 0;
 
@@ -183,7 +227,7 @@ static void handle_probe(struct server_nodes *nodes,
             "warning: the disk %s of node %" PRIu32
             " has failed, and can be unmounted: see 'gabion status'\n",
             disk->path, disk->node);
-        nodes->list[disk - nodes->disks.list].has_failed = true;
+        node->has_failed = true;
         server_disks_release(&nodes->disks, disk);
         server_nodes_retry(nodes);
     } else if (is_full) {
@@ -191,13 +235,15 @@ static void handle_probe(struct server_nodes *nodes,
         disk->is_refused = true;
     } else if (!is_usable) {
         disk->is_refused = false;
+        node->refused_ms = 0;
     } else if (disk->state == DISK_ABSENT &&
                clock_mono_ms() < nodes->hold_until_ms) {
         disk->refusal = "it has failed repeatedly, and is kept out for a "
                         "while: check its cable, "
                         "and send the server SIGHUP";
         disk->is_refused = true;
-    } else if (disk->state == DISK_ABSENT && !disk->is_refused) {
+    } else if (disk->state == DISK_ABSENT &&
+               (!disk->is_refused || may_retry(nodes, node))) {
         attach(nodes, disk);
     }
     server_nodes_sync(nodes);
@@ -256,14 +302,6 @@ int server_nodes_poll(struct server_nodes *nodes)
     }
     if (nodes->hold_until_ms != 0 && clock_mono_ms() >= nodes->hold_until_ms) {
         nodes->hold_until_ms = 0;
-        server_nodes_retry(nodes);
-    }
-    /* A disk may have been mounted again between two probes. Without a node,
-     * not even `gabion status` could say why it is out. */
-    if (!server_nodes_have_failed(nodes)) {
-        nodes->retry_ms = clock_mono_ms() + RETRY_MS;
-    } else if (clock_mono_ms() >= nodes->retry_ms) {
-        nodes->retry_ms = clock_mono_ms() + RETRY_MS;
         server_nodes_retry(nodes);
     }
     return rc;

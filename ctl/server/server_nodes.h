@@ -12,6 +12,8 @@ struct server_node {
     struct server_disk *disk;   /* borrowed */
     struct child daemon, probe; /* zeroed while they are not added */
     int64_t probe_ms;           /* when the next probe is due */
+    int64_t refused_ms;         /* since when it is refused; 0: it is not */
+    int64_t retry_ms;           /* when a refused disk is tried again */
     uint32_t removed_node;      /* which the disk may still have; 0: none */
     bool has_failed;            /* the disk, since its node last ran */
     bool is_explained;          /* `reason` has been recorded */
@@ -23,8 +25,7 @@ struct server_nodes {
     struct children children;
     struct server_node list[HOST_DISKS_MAX]; /* by the index of the disk */
     int64_t hold_until_ms; /* no failed disk is taken into use before */
-    int64_t retry_ms;
-    unsigned n_changes; /* rises whenever a node is added or removed */
+    unsigned n_changes;    /* rises whenever a node is added or removed */
 };
 
 /* Add and remove nodes to match the states of the disks. */
@@ -36,7 +37,12 @@ MUST_CHECK int server_nodes_poll(struct server_nodes *nodes);
 /* Stop the node of a disk, and make the disk ABSENT. */
 void server_nodes_stop(struct server_nodes *nodes, struct server_disk *disk);
 
-/* Try the refused disks again. */
+/* Refuse an ABSENT disk until server_nodes_retry(). `reason` is borrowed. */
+void server_nodes_withhold(struct server_nodes *nodes,
+                           struct server_disk *disk,
+                           const char *reason);
+
+/* Try the refused disks again now. */
 void server_nodes_retry(struct server_nodes *nodes);
 
 /* Whether any node has been ready. */

@@ -79,7 +79,14 @@ echo "on another machine, the outdated disk waits, and catches up when the other
 rm -r "$work/state/gabion-server"
 launch a b --dashboard no
 wait_until 120 status_shows 's["nodes"][0]["up"]' 2>/dev/null || fail "the node does not start"
+# At first another process has the disk, as a hung one would.
+kill -STOP "${loads[0]}"
 plug b
+exec {held}<b
+flock "$held"
+kill -CONT "${loads[0]}"
+wait_until 120 is_logged '/b is in use' || fail "the busy disk is not refused"
+exec {held}<&-
 await_ready
 await_status 'code == 0'
 wait_until 120 has_no_outdated_replicas || fail "the outdated replicas stay: $(ls a/node-1)"
