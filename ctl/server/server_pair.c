@@ -15,6 +15,9 @@
 #define RETRY_MS 30000
 #define LOOK_MS  2000
 
+/* Each check of the metadata stops the node, and is likely to fail again. */
+#define RECHECK_MS 600000
+
 /* Each takeover uses up ids, and costs the other disk its metadata. So a disk
  * that keeps failing is kept out, for twice as long each time. */
 #define FREE_TAKEOVERS 3u
@@ -22,30 +25,39 @@
 #define DOUBLINGS_MAX  10u
 #define QUIET_MS       (INT64_C(48) * 3600 * 1000)
 
-/* The node that serves while no other does or is starting, or 0. */
-static uint32_t find_lone_node(struct server_pair *pair,
-                               const struct server_nodes *nodes,
-                               int64_t *ret_grace_ms)
+/* Find a node that may have lost its partner, or 0. It serves while no other
+ * does or is starting, except a third one, which may be joining or leaving.
+ * Returns how long the partner is given. */
+static int64_t find_lone_node(struct server_pair *pair,
+                              const struct server_nodes *nodes)
 {
+    int64_t grace_ms = FAILED_MS;
     uint32_t found = 0;
     size_t n_active = 0;
+    bool are_ready = true;
 
-    *ret_grace_ms = FAILED_MS;
     for (size_t i = 0; i < nodes->disks.n; i++) {
         const struct server_disk *disk = &nodes->disks.list[i];
 
         if (disk->state == DISK_ACTIVE) {
             n_active++;
-            found = nodes->list[i].daemon.is_ready ? disk->node : 0;
+            found = disk->node;
+            are_ready &= nodes->list[i].daemon.is_ready;
         } else if (disk->state == DISK_SUSPECT) {
-            *ret_grace_ms = SUSPECT_MS;
+            grace_ms = SUSPECT_MS;
         }
     }
-    pair->has_had_two |= n_active > 1;
-    if (!pair->has_had_two) {
-        *ret_grace_ms = START_MS;
+    if (!are_ready || n_active > (nodes->disks.record->n_disks > 2 ? 2 : 1)) {
+        found = 0;
     }
-    return n_active == 1 ? found : 0;
+    if (found != pair->lone_node || n_active != pair->n_active) {
+        pair->lone_node = found;
+        pair->n_active = n_active;
+        pair->since_ms = clock_mono_ms();
+        pair->retry_ms = 0;
+    }
+    pair->has_had_two |= n_active > 1;
+    return pair->has_had_two ? grace_ms : START_MS;
 }
 
 static void count_takeover(struct server_pair *pair, struct server_nodes *nodes)
@@ -65,9 +77,7 @@ static void count_takeover(struct server_pair *pair, struct server_nodes *nodes)
 void server_pair_note_detached(struct server_pair *pair,
                                const struct server_nodes *nodes)
 {
-    int64_t grace_ms;
-
-    pair->lone_node = find_lone_node(pair, nodes, &grace_ms);
+    (void)find_lone_node(pair, nodes);
     pair->retry_ms = INT64_MAX;
 }
 
@@ -111,26 +121,30 @@ static int attempt(struct server_pair *pair, struct server_nodes *nodes)
     return rc;
 }
 
+/* When to try again after attempt() has returned `rc`. */
+static int64_t plan_retry(const struct server_pair *pair, int rc)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    if (rc == -ECHILD) {
+        return now_ms + RECHECK_MS;
+    }
+    /* A leader may not have noticed yet that two nodes are no quorum. */
+    if (rc == -EALREADY && pair->n_active > 1) {
+        return now_ms + (now_ms - pair->since_ms);
+    }
+    return rc == 0 || rc == -EALREADY ? INT64_MAX : pair->look_ms;
+}
+
 void server_pair_follow(struct server_pair *pair, struct server_nodes *nodes)
 {
-    int64_t grace_ms;
-    uint32_t node = find_lone_node(pair, nodes, &grace_ms);
+    int64_t grace_ms = find_lone_node(pair, nodes);
 
-    if (node != pair->lone_node) {
-        pair->lone_node = node;
-        pair->since_ms = clock_mono_ms();
-        pair->retry_ms = 0;
-    }
-    if (node == 0 && has_new_errors(pair, nodes)) {
+    if (has_new_errors(pair, nodes)) {
         (void)attempt(pair, nodes);
-    } else if (node != 0 && clock_mono_ms() >= MAX(pair->since_ms + grace_ms,
-                                                   pair->retry_ms)) {
-        int rc = attempt(pair, nodes);
-
-        /* Each check of incomplete metadata would stop the node, and fail
-         * again. */
-        pair->retry_ms = rc == 0 || rc == -EALREADY || rc == -ECHILD
-                             ? INT64_MAX
-                             : pair->look_ms;
+    } else if (pair->lone_node != 0 &&
+               clock_mono_ms() >=
+                   MAX(pair->since_ms + grace_ms, pair->retry_ms)) {
+        pair->retry_ms = plan_retry(pair, attempt(pair, nodes));
     }
 }

@@ -6,7 +6,8 @@
 
 /* Zero it. */
 struct server_pair {
-    uint32_t lone_node;   /* the only one that serves; 0: none, or several do */
+    uint32_t lone_node;   /* see find_lone_node() */
+    size_t n_active;      /* the disks in use, when that was found */
     int64_t since_ms;     /* when it was left alone */
     int64_t retry_ms;     /* of the next attempt; INT64_MAX: none is needed */
     unsigned n_errors;    /* that the nodes had reported at the last look */

@@ -23,6 +23,7 @@
 
 #define CHECK_MS 10000 /* for the shards to locate their blocks */
 #define STUCK_MS 2000
+#define VOTE_MS  10000 /* for two of three nodes to elect leaders */
 
 /* ------------------------------------------------------------------- pairs */
 
@@ -271,14 +272,37 @@ static bool stays_stuck(struct task *task, uint32_t node)
     return true;
 }
 
+/* Whether the two nodes that are left of three reply, but elect no leader. */
+static bool stays_leaderless(struct task *task)
+{
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + VOTE_MS, TASK_PAUSE_MS);
+
+    do {
+        size_t n_up = 0;
+
+        for (size_t i = 0; i < task->status.map->n_nodes; i++) {
+            n_up += task->status.nodes[i].up;
+        }
+        if (n_up < 2 || find_joining(task) == 0) {
+            return false;
+        }
+        if (backoff_wait(&backoff) != 0) {
+            return true;
+        }
+    } while (task_refresh(task, &(struct errmsg){ "" }));
+    return false;
+}
+
 static int find_lost_partner(struct task *task, struct errmsg *msg)
 {
-    const struct cluster_map *map = task->call.map;
     struct server_task *shared = task->shared;
+    const struct cluster_map *map;
 
-    if (!is_pair(task)) {
+    if (!is_pair(task) && !stays_leaderless(task)) {
         return -EALREADY;
     }
+    map = task->call.map;
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
         const struct server_disk *disk =

@@ -161,6 +161,8 @@ run() {
     [[ $2 != join* ]] || kill -CONT "$joining"
     [ "$2" != join-crash ] || interrupt_takeover
     unset 'loads[1]'
+    [ "$2" != join ] || wait_until 120 s3 photos/note -X PUT -d note -m 10 2>/dev/null ||
+        fail "the server does not continue by itself"
     wait_until 240 follow_advice || fail "the advice does not lead to health: $(cat "$work/said" "$work/status")"
     await_ready
     for name in cat film; do
