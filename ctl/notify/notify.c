@@ -3,16 +3,21 @@
 #include <errno.h>
 #include <limits.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/memory/arena.h"
 #include "ctl/notify/notice_sender.h"
 #include "ctl/notify/notify_shell.h"
 
 #define PAUSE_S_MAX 10u /* between samples */
+
+/* Searched after PATH, which often lacks them. */
+#define MAILER_DIRS "/usr/sbin:/usr/lib"
 
 /* A word with one of these is more than the name of a program. */
 #define SHELL_SPECIAL "\"'\\$`<>(){}[]*?~=#!"
@@ -60,6 +65,39 @@ int notify_check_shell(struct errmsg *msg)
         return -EINVAL;
     }
     return 0;
+}
+
+static bool is_installed(const char *program)
+{
+    const char *path = getenv("PATH"); /* NOLINT: no thread sets any */
+    struct arena arena = { 0 };
+    char *rest = arena_printf(&arena, "%s:" MAILER_DIRS, path ? path : "");
+    bool is_found = false;
+
+    while (rest != NULL && !is_found) {
+        const char *dir = strsep(&rest, ":");
+
+        is_found =
+            dir[0] == '/' &&
+            access(arena_printf(&arena, "%s/%s", dir, program), X_OK) == 0;
+    }
+    arena_close(&arena);
+    return is_found;
+}
+
+const char *notify_find_mailer(void)
+{
+    if (access(NOTIFY_SHELL, X_OK) != 0) {
+        return NULL;
+    }
+    if (is_installed("sendmail")) {
+        return "{ printf 'To: root\\nSubject: %s\\nContent-Type: text/plain; "
+               "charset=UTF-8\\n\\n' \"$GABION_SUBJECT\"; cat; } | "
+               "PATH=$PATH:" MAILER_DIRS " sendmail -i root";
+    }
+    return is_installed("mail") ? "PATH=$PATH:" MAILER_DIRS
+                                  " mail -s \"$GABION_SUBJECT\" root"
+                                : NULL;
 }
 
 /* `word` has no special character. Only the shell knows its own commands. */

@@ -20,6 +20,10 @@ struct notify_options {
 /* Errors, described in `msg`: -EINVAL the system has no shell for commands */
 MUST_CHECK int notify_check_shell(struct errmsg *msg);
 
+/* The shell command that mails a message to root; NULL: the system has no
+ * mailer or no shell. */
+const char *notify_find_mailer(void);
+
 /* Print a warning to stderr if the first word of a shell command is a program
  * that cannot be run. A word that the shell would expand is not checked. */
 void notify_warn_if_missing(const char *command);

@@ -66,7 +66,8 @@ static const char help[] =
     "  --add DIR        add this empty disk to the cluster\n"
     "  --notify COMMAND\n"
     "                   run this shell command when the health changes or a backup\n"
-    "                   fails: see gabion notify --help\n"
+    "                   fails: see gabion notify --help. 'no' runs none (default:\n"
+    "                   mail to root, if sendmail or mail is installed)\n"
     "  --verbose        also log routine events\n"
     "\n"
     "Exit status: 0 stopped by a signal; 1 failure; 3 usage error.\n"
@@ -198,6 +199,14 @@ static int read_listen(struct tree_call *call,
     return rc;
 }
 
+static const char *choose_notify(const char *option)
+{
+    if (option == NULL) {
+        return notify_find_mailer();
+    }
+    return is_word(option, "no") ? NULL : option;
+}
+
 static int check(struct tree_call *call, struct errmsg *msg)
 {
     struct server_options *options = call->request;
@@ -215,7 +224,7 @@ static int check(struct tree_call *call, struct errmsg *msg)
     web->tls_certificate = tree_call_option(call, "tls-certificate");
     web->tls_key = tree_call_option(call, "tls-key");
     web->login = tree_call_option(call, "login");
-    options->notify = tree_call_option(call, "notify");
+    options->notify = choose_notify(tree_call_option(call, "notify"));
     if (rc == 0 && options->n_dirs == 0) {
         rc = argument_refuse(
             "missing a directory for the data: see gabion server --help", msg);

@@ -27,9 +27,14 @@ has_no_outdated_replicas() {
     ! compgen -G 'a/node-1/meta-outdated-*' >/dev/null
 }
 
+cat >"$work/bin/sendmail" <<END
+#!/bin/sh
+{ echo "\$*"; cat; } >>"$work/state/mail"
+END
+chmod 755 "$work/bin/sendmail"
 new_disk a
 new_disk b
-start a b
+PATH=$work/bin:$PATH GABION_NOTIFY_DELAY=1 start a b
 must_log 'survives: the loss of either disk; the server then continues'
 head -c 1M /dev/urandom >"$work/cat"
 s3 photos -X PUT
@@ -49,6 +54,9 @@ expect_error 'cannot do without' gabion disk detach b
 s3 photos/waiting -T "$work/cat" --retry 5 || fail "the server does not continue by itself"
 gabion disk detach a | contains 'All data has one copy' || fail "the command fails after the server has done the same"
 add_note only-on-b
+wait_until 120 grep -qs "the disk $PWD/a of node 1 is down" "$work/state/mail" || fail "root gets no mail"
+grep -qx -e '-i root' "$work/state/mail" && grep -q '^Subject: .' "$work/state/mail" ||
+    fail "the mail has no recipient or subject: $(cat "$work/state/mail")"
 must_log 'node declared dead, its data is rebuilt once there are enough nodes node=1'
 ! is_logged 'manually|discarding|rebuilding its data' || fail "the log has a false alarm"
 status_has "gabion disk replace $PWD/a" || fail "no advice after the detachment"
