@@ -28,9 +28,12 @@
 #define CHOICES_MAX 64u
 
 /* A segment is compacted if it occupies twice the size of its live records plus
- * WASTE_MIN, or if they fill less than 1/LIVE_PART of a full segment. */
-#define WASTE_MIN (256u << 10)
-#define LIVE_PART 16u
+ * WASTE_MIN, or if they fill less than 1/LIVE_PART of a full segment. While
+ * less than 1/SHORT_PART of the disk is free, it need waste only that part of
+ * their size. */
+#define WASTE_MIN  (256u << 10)
+#define LIVE_PART  16u
+#define SHORT_PART 12u
 
 struct step {
     struct block_info blocks[STEP_ROWS]; /* to move, in place order */
@@ -47,7 +50,9 @@ static uint64_t live_size(const struct segment *segment)
 }
 
 /* Bytes that compacting the segment would free; 0: it is not worthwhile. */
-static uint64_t gain_of(struct block_store *store, struct segment *segment)
+static uint64_t gain_of(struct block_store *store,
+                        struct segment *segment,
+                        bool is_short)
 {
     uint64_t live = live_size(segment);
     uint64_t allocated;
@@ -56,7 +61,7 @@ static uint64_t gain_of(struct block_store *store, struct segment *segment)
         return 0;
     }
     allocated = segment_set_measure(&store->set, segment);
-    if (allocated < 2 * live + WASTE_MIN &&
+    if (allocated < live + (is_short ? live / SHORT_PART : live) + WASTE_MIN &&
         live >= store->set.size_max / LIVE_PART) {
         return 0;
     }
@@ -74,9 +79,9 @@ static bool awaits_erasure_locked(struct block_store *store,
            place_segment(range.place) == segment->number;
 }
 
-/* Choose a queued segment with a great gain, or NULL. Segments without a gain
- * leave the queue until they change again. */
-static struct segment *choose_locked(struct block_store *store)
+/* Choose a queued segment with a great gain, or NULL. Segments that would have
+ * none even on a full disk leave the queue until they change again. */
+static struct segment *choose_locked(struct block_store *store, bool is_short)
 {
     struct segment *segment = TAILQ_FIRST(&store->reclaim.to_compact);
     struct segment *chosen = NULL;
@@ -84,9 +89,9 @@ static struct segment *choose_locked(struct block_store *store)
 
     for (unsigned n = 0; segment != NULL && n < CHOICES_MAX;) {
         struct segment *next = TAILQ_NEXT(segment, reclaim_link);
-        uint64_t gain = gain_of(store, segment);
+        uint64_t gain = gain_of(store, segment, is_short);
 
-        if (gain == 0) {
+        if (gain == 0 && gain_of(store, segment, true) == 0) {
             reclaim_queue_set(&store->reclaim, segment, RECLAIM_NONE);
         } else if (gain > best && !awaits_erasure_locked(store, segment)) {
             best = gain;
@@ -199,12 +204,15 @@ static int list_blocks(struct block_store *store, struct step *step)
 static bool begin_step(struct block_store *store)
 {
     const struct segment *segment;
+    struct space_usage usage;
+    bool is_short = space_measure(&store->space, &usage) == 0 &&
+                    usage.available < usage.total / SHORT_PART;
 
     LOCK_GUARD(&store->index_lock);
     assert(!store->is_moving);
     segment = segment_set_find(&store->set, store->compacting);
     if (segment == NULL || segment->n_live == 0 || segment->has_only_damaged) {
-        segment = choose_locked(store);
+        segment = choose_locked(store, is_short);
     }
     if (segment == NULL) {
         return false;
