@@ -34,6 +34,7 @@ cluster_sources = files(
   'map/cluster_s3.c',
   'map/cluster_settings.c',
   'map/cluster_slots.c',
+  'map/cluster_room.c',
   'map/cluster_space.c',
   'map/failure_domain.c',
   'map/legacy_map.c',

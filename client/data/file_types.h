@@ -154,6 +154,21 @@ struct file_origin {
     char name[NAME_MAX + 1];
 };
 
+/* The room for new objects of one policy, in bytes of file data. */
+struct file_room {
+    uint64_t total; /* this and the next two are as in struct cluster_room */
+    uint64_t available;
+    uint64_t object_size;
+    uint64_t working_size; /* as in MakeRoomReply */
+};
+
+/* Whether waiting will bring more room. */
+enum file_outlook {
+    OUTLOOK_NONE,
+    OUTLOOK_GARBAGE,  /* perhaps, and then within a moment */
+    OUTLOOK_CLEANING, /* a shard is emptying objects */
+};
+
 struct inline_position;
 
 /* The metadata operations that the file layer needs. Calls block, and return 0
@@ -219,6 +234,16 @@ struct file_meta {
                    size_t length,
                    uint8_t *to,
                    struct inline_position *ret_place);
+    /* Query the nodes briefly, and update `*room` but for its `working_size`.
+     * This and the next may both be NULL. */
+    int (*measure_room)(struct file_meta *meta,
+                        const struct objio_policy *policy,
+                        struct file_room *room);
+    /* meta_reclaim(), which updates that `working_size`. */
+    enum file_outlook (*reclaim)(struct file_meta *meta,
+                                 uint32_t disk_class,
+                                 uint64_t wanted,
+                                 struct file_room *room);
     /* Allocate an object id for files of the pool, without an RPC. */
     void (*new_object_id)(struct file_meta *meta,
                           uint32_t pool,

@@ -182,9 +182,6 @@ static int try_put(struct stripe *stripe)
                   clock_mono_ns());
     write_memory_set_window(env->memory, io_window_size(env->window));
     log_outage_note(env->outage, start_ms, rc);
-    if (rc == -ENOSPC) {
-        stripe->object->refused_ms = clock_mono_ms();
-    }
     return rc;
 }
 
@@ -200,8 +197,18 @@ static void run_put(struct pool_job *job)
     struct stripe *stripe = (struct stripe *)job;
     struct log_object *object = stripe->object;
     struct write_memory *memory = object->env->memory;
-    int rc = try_put(stripe);
+    unsigned n_refusals = 0;
+    int64_t start_ms;
+    int rc;
 
+    do {
+        start_ms = clock_mono_ms();
+        rc = try_put(stripe);
+    } while (rc == -ENOSPC && stripe->queued_ms >= object->refused_ms &&
+             write_room_await(object->env, start_ms, n_refusals++ == 0));
+    if (rc == -ENOSPC && stripe->queued_ms >= object->refused_ms) {
+        object->refused_ms = clock_mono_ms();
+    }
     (void)pthread_mutex_lock(&object->lock);
     if (rc == -ERR_TOO_WIDE) {
         object->needs_copy = object->is_too_wide = true;

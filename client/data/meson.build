@@ -13,4 +13,5 @@ client_sources += files(
   'source.c',
   'stripe_log.c',
   'write_memory.c',
+  'write_room.c',
 )

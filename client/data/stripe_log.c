@@ -384,6 +384,20 @@ bool stripe_log_switch(struct stripe_log *log, const struct log_env *env)
     return true;
 }
 
+void stripe_log_limit(struct stripe_log *log)
+{
+    struct log_object *object = log->current;
+
+    if (object != NULL && object->size < log->env->object_size_max &&
+        object->size >= write_room_object_size(log->env)) {
+        log->current = NULL;
+        trim(log);
+        log_object_seal(object);
+        log_object_push(object, false);
+        log_object_unref(object);
+    }
+}
+
 void stripe_log_seal(struct stripe_log *log)
 {
     end_object(log);

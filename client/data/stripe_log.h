@@ -23,6 +23,7 @@
 #include "client/data/log_outage.h"
 #include "client/data/source.h"
 #include "client/data/write_memory.h"
+#include "client/data/write_room.h"
 
 struct file_meta;
 struct narrow_env;
@@ -42,6 +43,7 @@ struct log_env {
     struct io_window *window REBUILT;    /* borrowed */
     struct write_memory *memory REBUILT; /* borrowed */
     struct log_outage *outage REBUILT;   /* borrowed */
+    struct write_room *room REBUILT;     /* borrowed */
     struct objio_policy policy REBUILT;  /* of new objects */
     size_t stripe_length REBUILT;        /* data bytes of a full stripe */
     size_t stripe_buf_size REBUILT;      /* with parity */
@@ -247,6 +249,10 @@ bool stripe_log_overwrite(struct stripe_log *log,
                           uint64_t offset,
                           const uint8_t *data,
                           size_t length);
+
+/* End the open object, and send its rest, if it has the size of
+ * write_room_object_size(). */
+void stripe_log_limit(struct stripe_log *log);
 
 /* Seal the open object; later appends go to a new one. */
 void stripe_log_seal(struct stripe_log *log);

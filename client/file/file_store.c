@@ -252,6 +252,7 @@ static int init_parts(struct file_store *store)
     env->objio = config->objio;
     env->meta = config->meta;
     env->outage = &store->outage;
+    env->room = &store->room;
     env->narrow = &store->narrow_envs;
     log_env_set_policy(env, &config->policy);
     rc = write_memory_new(write_limit, env->stripe_buf_size, &store->memory);
@@ -288,6 +289,7 @@ void file_store_free(struct file_store *store)
     read_cache_free(store->cache);
     write_memory_free(store->memory);
     hash_table_close(&store->files);
+    write_room_close(&store->room);
     (void)pthread_mutex_destroy(&store->lock);
     free(store);
 }
@@ -315,6 +317,7 @@ int file_store_new(const struct file_store_config *config,
     }
     store->config = *config;
     (void)pthread_mutex_init(&store->lock, NULL);
+    write_room_init(&store->room);
     TAILQ_INIT(&store->dirty);
     rc = init_parts(store);
     if (rc == 0) {

@@ -32,6 +32,7 @@ struct file_store {
     struct file_store_config config REBUILT;
     struct log_env env REBUILT; /* of the configured policy; owns its window */
     struct log_outage outage HINT;                  /* for env */
+    struct write_room room HINT;                    /* for env */
     struct narrow_env *_Atomic narrow_envs REBUILT; /* owned; for env */
     struct io_window *reads HINT;                   /* owned */
     struct write_memory *memory REBUILT;            /* owned */

@@ -1,7 +1,8 @@
 /* Writing to a file. A write only changes `active`, and usually needs no RPC:
  *
- * 1. file_write() has file_order_change() record the promises that the write
- *    must follow, and cuts it into pieces.
+ * 1. file_write() waits if the cluster is short of room (write_room.h), has
+ *    file_order_change() record the promises that the write must follow, and
+ *    cuts it into pieces.
  * 2. write_piece() takes the file's lock, and calls try_write().
  * 3. choose_place() selects write_small() while the whole file can be inline.
  *    Otherwise write_log() overwrites bytes that have not been sent yet, or
@@ -229,8 +230,10 @@ static int write_log(struct file *file, const struct request *request)
 {
     /* A small file that grows moves to the log. */
     size_t moving = file->active.small_size;
-    int rc = follow_policy(file, request->length + moving);
+    int rc;
 
+    stripe_log_limit(&file->log);
+    rc = follow_policy(file, request->length + moving);
     if (rc != 0 || overwrite(file, request)) {
         return rc;
     }
@@ -363,6 +366,25 @@ static int write_piece(struct file *file,
     return rc;
 }
 
+/* As in writeback, each file's next caller gets its error. */
+static void commit_all(void *store)
+{
+    int rc = file_store_commit(store, UINT32_MAX);
+
+    (void)rc;
+}
+
+static void admit(struct file *file, size_t length)
+{
+    struct file_store *store = file->store;
+    const struct log_env *env =
+        file_store_env(store, file_store_resolve(store, file->policy));
+
+    if (env != NULL) {
+        write_room_admit(env, length, commit_all, store);
+    }
+}
+
 int file_write(struct file *file,
                uint64_t offset,
                size_t length,
@@ -374,6 +396,7 @@ int file_write(struct file *file,
     if (!append && offset > FILE_SIZE_MAX - length) {
         return -EFBIG;
     }
+    admit(file, length);
     rc = file_order_change(file);
     while (rc == 0 && length > 0) {
         struct request request = { .offset = offset,

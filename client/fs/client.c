@@ -248,6 +248,8 @@ static int open_files(struct client *client)
 
     client->file_meta.base = file_meta_rpc_calls;
     client->file_meta.base.create_conflict = client_create_conflict;
+    client->file_meta.base.measure_room = client_measure_room;
+    client->file_meta.base.reclaim = client_reclaim;
     client->file_meta.base.unsaved = &client->unsaved;
     client->file_meta.base.ledger = client->config.ledger;
     client->file_meta.meta = client->meta;

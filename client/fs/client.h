@@ -159,6 +159,15 @@ MUST_CHECK int client_create_conflict(struct file_meta *meta,
                                       const struct file_origin *origin,
                                       uint64_t *ret_ino);
 
+/* Its measure_room and reclaim. */
+MUST_CHECK int client_measure_room(struct file_meta *meta,
+                                   const struct objio_policy *policy,
+                                   struct file_room *room);
+enum file_outlook client_reclaim(struct file_meta *meta,
+                                 uint32_t disk_class,
+                                 uint64_t wanted,
+                                 struct file_room *room);
+
 /* session_config.flush_deferred; the context is the client. */
 int client_flush_deferred(void *context, uint64_t ino);
 

@@ -34,5 +34,6 @@ client_sources += files(
   'client_map.c',
   'client_session.c',
   'client_metrics.c',
+  'client_room.c',
   'client.c',
 )

@@ -7,6 +7,7 @@ client_sources += files(
   'meta_call.c',
   'meta_client.c',
   'meta_reply.c',
+  'meta_reclaim.c',
   'meta_scatter.c',
   'plaintext_search.c',
   'sequence_window.c',

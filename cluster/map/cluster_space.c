@@ -302,6 +302,7 @@ static void take_reply(struct rpc_call *call)
 static void start_query(struct rpc_client *rpc,
                         struct rpc_queue *queue,
                         const struct cluster_map *map,
+                        int64_t timeout_ms,
                         struct query *query)
 {
     Gabion__NodeStatsRequest request = NODE_STATS_REQUEST(.cluster = map->id);
@@ -318,7 +319,7 @@ static void start_query(struct rpc_client *rpc,
     call->method = &rpc_block_node_stats;
     call->lane = RPC_CONTROL;
     call->request = &request.base;
-    call->deadline_ms = clock_mono_ms() + QUERY_MS;
+    call->deadline_ms = clock_mono_ms() + timeout_ms;
     call->done = take_reply;
     call->context = query;
     ++*query->n_open;
@@ -360,15 +361,6 @@ static int list_assigned(const struct cluster_map *map,
     return 0;
 }
 
-int cluster_space_query(struct rpc_client *rpc,
-                        const struct cluster_map *map,
-                        struct cluster_space *space)
-{
-    int rc = list_assigned(map, space);
-
-    return rc != 0 ? rc : cluster_space_refresh(rpc, map, space);
-}
-
 void cluster_space_keep_class(struct cluster_space *space,
                               const struct cluster_map *map,
                               uint32_t disk_class)
@@ -384,9 +376,10 @@ void cluster_space_keep_class(struct cluster_space *space,
     space->n = n;
 }
 
-int cluster_space_refresh(struct rpc_client *rpc,
-                          const struct cluster_map *map,
-                          struct cluster_space *space)
+static int refresh(struct rpc_client *rpc,
+                   const struct cluster_map *map,
+                   int64_t timeout_ms,
+                   struct cluster_space *space)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(rpc);
     struct query *queries =
@@ -401,7 +394,7 @@ int cluster_space_refresh(struct rpc_client *rpc,
         queries[i].space = &space->nodes[i];
         queries[i].n_open = &n_open;
         queries[i].rc = &trouble;
-        start_query(rpc, queue, map, &queries[i]);
+        start_query(rpc, queue, map, timeout_ms, &queries[i]);
     }
     while (n_open > 0) {
         (void)rpc_queue_wait(queue, clock_mono_ms() + QUERY_MS);
@@ -412,4 +405,28 @@ int cluster_space_refresh(struct rpc_client *rpc,
     }
     free(queries);
     return trouble;
+}
+
+int cluster_space_refresh(struct rpc_client *rpc,
+                          const struct cluster_map *map,
+                          struct cluster_space *space)
+{
+    return refresh(rpc, map, QUERY_MS, space);
+}
+
+int cluster_space_query_within(struct rpc_client *rpc,
+                               const struct cluster_map *map,
+                               int64_t timeout_ms,
+                               struct cluster_space *space)
+{
+    int rc = list_assigned(map, space);
+
+    return rc != 0 ? rc : refresh(rpc, map, timeout_ms, space);
+}
+
+int cluster_space_query(struct rpc_client *rpc,
+                        const struct cluster_map *map,
+                        struct cluster_space *space)
+{
+    return cluster_space_query_within(rpc, map, QUERY_MS, space);
 }

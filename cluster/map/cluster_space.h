@@ -49,6 +49,12 @@ MUST_CHECK int cluster_space_query(struct rpc_client *rpc,
                                    const struct cluster_map *map,
                                    struct cluster_space *space);
 
+/* As cluster_space_query(), for at most `timeout_ms`. */
+MUST_CHECK int cluster_space_query_within(struct rpc_client *rpc,
+                                          const struct cluster_map *map,
+                                          int64_t timeout_ms,
+                                          struct cluster_space *space);
+
 /* As cluster_space_query(), for those nodes of the map that `space` lists. */
 MUST_CHECK int cluster_space_refresh(struct rpc_client *rpc,
                                      const struct cluster_map *map,

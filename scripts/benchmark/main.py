@@ -6,6 +6,7 @@ The systems take turns in each round, each time with a new, empty filesystem.
 'scripts/bench wide' compares 8+4 with 4+2, on twelve nodes.
 'scripts/bench latency' compares small operations with the least that FUSE and TLS cost.
 'scripts/bench links' measures faulty networks instead: see tests/bench/links.sh.
+'scripts/bench full' counts the cost of overwrites in a nearly full cluster: tests/bench/full.sh.
 """
 import argparse
 import contextlib

@@ -14,6 +14,7 @@
 #include "common/file_flags.h"
 #include "common/op_flags.h"
 #include "proto/feed.pb-c.h"
+#include "proto/reclaim.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "proto/snapshot.pb-c.h"
 #include "storaged/access/authorize_usage.h"

@@ -6,6 +6,7 @@
 #include "proto/block.pb-c.h"
 #include "proto/feed.pb-c.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/reclaim.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "proto/snapshot.pb-c.h"
 #include "proto/usage.pb-c.h"

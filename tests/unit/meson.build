@@ -433,7 +433,7 @@ wrapped = {
   'mount_sim': thread_sim + [
     'block_client_free', 'block_client_io', 'block_client_new', 'cluster_client_get_map',
     'rpc_client_new', 'rpc_client_set_identity', 'map_watch_new', 'map_watch_newest', 'map_watch_time',
-    'meta_call_run', 'meta_call_scatter', 'cluster_space_query',
+    'meta_call_run', 'meta_call_scatter', 'cluster_space_query', 'cluster_space_query_within',
     'map_watch_expiry', 'map_watch_set_seeds', 'rpc_client_free', 'link_faults_get',
     'shard_routes_count', 'shard_routes_free', 'shard_routes_new', 'shard_routes_of_slot',
     'shard_routes_slots_version'],

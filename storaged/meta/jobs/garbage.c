@@ -59,6 +59,13 @@
 /* Most changes wake the collector. One pass serves all of this period. */
 #define WAKE_MS 250
 
+/* How long nodes take to erase deleted blocks if they are short of space. */
+#define ERASE_MS 300
+
+/* garbage_collect() polls this often, and this long. */
+#define COLLECT_POLL_MS 5
+#define COLLECT_MS      3000
+
 #define CALL_DEADLINE_MS 10000
 /* How often to check for a stop while calls are in flight. */
 #define CALL_WAIT_MS 100
@@ -127,6 +134,11 @@ struct garbage {
     struct verdict_claim claims[GARBAGE_BATCH]; /* of confirm_portion() */
     bool has_postponed;                 /* the last pass has left objects out */
     atomic_int_least64_t held_until_ms; /* see garbage_hold_packs() */
+
+    int64_t pause_end_ms;       /* only an urged pass begins earlier */
+    _Atomic int64_t deleted_ms; /* when nodes were last called */
+    _Atomic uint64_t n_urges;   /* so far */
+    _Atomic uint64_t n_served;  /* of those, by passes that have ended */
 };
 
 static uint32_t count_places(const struct garbage *garbage,
@@ -558,6 +570,7 @@ static bool should_gather(struct garbage *garbage)
     uint64_t total = 0;
 
     if (garbage->n_objects == GARBAGE_BATCH || window == NULL ||
+        garbage->n_served < garbage->n_urges ||
         !deletion_window_is_useful(window)) {
         garbage->gather = (struct garbage_gather){ 0 };
         return false;
@@ -590,6 +603,7 @@ static int delete_portion(struct garbage *garbage)
     }
     if (list_objects(garbage)) {
         send_deletions(garbage);
+        garbage->deleted_ms = clock_mono_ms();
     }
     return settle_portion(garbage);
 }
@@ -648,8 +662,16 @@ static int64_t garbage_step(void *context)
 {
     static struct log_limit limit;
     struct garbage *garbage = context;
-    int rc = pass(garbage);
+    int64_t left_ms = garbage->pause_end_ms - clock_mono_ms();
+    uint64_t n_urges = garbage->n_urges;
+    int rc;
 
+    if (left_ms > 0 && n_urges == garbage->n_served) {
+        return left_ms;
+    }
+    rc = pass(garbage);
+    garbage->n_served = n_urges;
+    garbage->pause_end_ms = clock_mono_ms() + GARBAGE_PERIOD_MS;
     shard_job_report(garbage->job.shard, &limit, "garbage collection failed",
                      rc);
     if (rc < 0) {
@@ -668,6 +690,32 @@ void garbage_hold_packs(struct garbage *garbage, uint32_t ms)
     atomic_store(&garbage->held_until_ms,
                  clock_mono_ms() +
                      (ms < GARBAGE_HOLD_MAX_MS ? ms : GARBAGE_HOLD_MAX_MS));
+}
+
+bool garbage_urge(struct garbage *garbage)
+{
+    struct meta_garbage first;
+    size_t n = 0;
+    int rc =
+        SHARD_QUERY(garbage->job.shard, meta_read_garbage, NULL, 1, &first, &n);
+
+    if (rc == 0 && n > 0) {
+        garbage->n_urges++;
+        worker_wake(&garbage->job.worker);
+        return true;
+    }
+    return clock_mono_ms() < garbage->deleted_ms + ERASE_MS;
+}
+
+void garbage_collect(struct garbage *garbage)
+{
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + COLLECT_MS, COLLECT_POLL_MS);
+    uint64_t n_urges = garbage_urge(garbage) ? garbage->n_urges : 0;
+
+    while (garbage->n_served < n_urges && !shard_job_should_abort(garbage) &&
+           backoff_wait(&backoff) == 0) {
+    }
 }
 
 void garbage_wake(struct garbage *garbage)
@@ -699,7 +747,6 @@ static void close_job(void *state)
 const struct shard_job_type garbage_job = {
     .name = "garbage",
     .size = sizeof(struct garbage),
-    .pause_ms = GARBAGE_PERIOD_MS,
     .lead = garbage_step,
     .init = init_job,
     .close = close_job,

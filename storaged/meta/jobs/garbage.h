@@ -15,7 +15,7 @@
 #include "storaged/meta/shard/shard_job.h"
 
 #define GARBAGE_BATCH           1024u /* objects per DeleteObjects */
-#define GARBAGE_PERIOD_MS       1000  /* minimum time between passes */
+#define GARBAGE_PERIOD_MS       1000  /* between passes, unless urged */
 #define GARBAGE_BACK_OFF_MIN_MS 1000
 #define GARBAGE_BACK_OFF_MAX_MS 60000
 #define GARBAGE_HOLD_MAX_MS     60000u
@@ -27,6 +27,14 @@ extern const struct shard_job_type garbage_job;
 /* For the next `ms`, at most GARBAGE_HOLD_MAX_MS, delete no object that becomes
  * garbage from now on. This replaces an earlier hold. Any thread. */
 void garbage_hold_packs(struct garbage *garbage, uint32_t ms);
+
+/* A writer waits for space, so begin a pass now if there is garbage. Returns
+ * whether there is, or was so recently that the nodes may still be erasing it.
+ * Reads the database; any thread. */
+bool garbage_urge(struct garbage *garbage);
+
+/* As garbage_urge(), and wait for the end of that pass, but not for long. */
+void garbage_collect(struct garbage *garbage);
 
 /* Signal that there may be new garbage. Cheap; any thread. */
 void garbage_wake(struct garbage *garbage);

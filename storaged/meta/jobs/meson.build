@@ -1,6 +1,7 @@
 storaged_sources += files(
   'backoff_set.c',
   'busy_files.c',
+  'cleaner.c',
   'coding_search.c',
   'dormancy.c',
   'dormant_orphans.c',
@@ -33,4 +34,5 @@ storaged_sources += files(
   'rewriter.c',
   'sparse_objects.c',
   'tier_scan.c',
+  'victims.c',
 )

@@ -18,9 +18,7 @@
 #include "storaged/meta/jobs/inline_copy.h"
 #include "storaged/meta/jobs/packer.h"
 #include "storaged/meta/jobs/rate_meter.h"
-#include "storaged/meta/jobs/sparse_objects.h"
 #include "storaged/meta/jobs/tier_scan.h"
-#include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/state/data_keys.h"
 
@@ -28,11 +26,10 @@
 #define PERIOD_MS 1000
 #define LOOK_MS   2000
 
-/* Upper bound on the time between scans of the rewrite queue, and on the delay
- * before a sparse object is emptied. */
+/* Upper bound on the time between scans of the rewrite queue. */
 #define QUIET_MS_MAX 60000
 
-/* The time that a step spends on sparse objects before files get their turn. */
+/* The time that a step spends on tiers before files get their turn. */
 #define EMPTYING_MS 20000
 
 /* The time that a scan spends on the sweep of one file. */
@@ -49,9 +46,6 @@
 /* Scans that skip the files for which no pack could be stored. */
 #define UNPACKABLE_SCANS 3
 
-/* Objects that are emptied together. */
-#define OBJECTS_MAX 64u
-
 /* How long PackFile requests are refused for a realm and policy whose pack
  * could not be stored. */
 #define REFUSAL_MS 5000
@@ -64,7 +58,6 @@ struct rewriter {
     atomic_bool is_urged;      /* the next scan does not wait for its time */
     /* Of this scan, by rewrite_plan_is_unused(): rewrite_plan_small_files() */
     uint64_t last_small[2];
-    struct sparse_objects sparse;
     struct busy_files busy;
     struct tier_scan tiers;
     int64_t
@@ -118,126 +111,6 @@ static int settle_note(struct rewriter *rewriter,
     body.file = &files;
     return shard_run_op(rewriter->job.shard, GABION__OP__BODY_SETTLE_FILES,
                         &body);
-}
-
-/* ----------------------------------------------------------- sparse objects */
-
-/* See which objects are sparse by now. */
-static int look_at_objects(struct rewriter *rewriter, int64_t quiet_ms)
-{
-    struct shard *shard = rewriter->job.shard;
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
-
-    if (rc == 0) {
-        rc = sparse_objects_update(&rewriter->sparse, reader, clock_mono_ms(),
-                                   quiet_ms);
-        shard_reader_release(shard, reader);
-    }
-    return rc;
-}
-
-/* `*ret_is_held`: a backup needs some of the `*ret_n` planned objects, so
- * emptying them frees no space yet. */
-static int plan_objects(struct rewriter *rewriter,
-                        const struct object_id *ids,
-                        size_t n,
-                        size_t *ret_n,
-                        bool *ret_is_held)
-{
-    struct shard *shard = rewriter->job.shard;
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
-
-    if (rc == 0) {
-        rc = rewrite_plan_objects(reader, &rewriter->map->policy, ids, n,
-                                  rewriter->plan, ret_n);
-        if (rc == 0) {
-            rc = meta_read_any_covered(reader, ids, *ret_n, ret_is_held);
-        }
-        shard_reader_release(shard, reader);
-    }
-    return rc;
-}
-
-/* Carry out the plan. Its old extents come last and get an object of their own,
- * so deleting their snapshots leaves no dead bytes among live ones. */
-static int move_apart(struct rewriter *rewriter, bool makes_room)
-{
-    struct rewrite_plan *plan = rewriter->plan;
-    size_t n_left = plan->n;
-    int rc = 0;
-
-    while (rc == 0 && n_left > 0) {
-        bool is_old = plan->pieces[0].died != 0;
-
-        plan->n = 0;
-        plan->bytes = 0;
-        while (plan->n < n_left &&
-               (plan->pieces[plan->n].died != 0) == is_old) {
-            plan->bytes += plan->pieces[plan->n++].length;
-        }
-        rc = extent_mover_run(&rewriter->mover, plan, makes_room);
-        n_left -= plan->n;
-        memmove(plan->pieces, &plan->pieces[plan->n],
-                n_left * sizeof plan->pieces[0]);
-    }
-    return rc;
-}
-
-/* Empty these objects. If a group is unreadable or does not fit, they are
- * retried one by one, and an unreadable one is skipped. */
-static int empty_these(struct rewriter *rewriter,
-                       const struct object_id *ids,
-                       size_t n)
-{
-    size_t n_together = n;
-    size_t i = 0;
-    int rc = 0;
-
-    while (i < n && rc == 0) {
-        size_t n_planned;
-        bool is_held;
-
-        rc = plan_objects(rewriter, &ids[i],
-                          n_together < n - i ? n_together : n - i, &n_planned,
-                          &is_held);
-        if (rc != 0) {
-            return rc;
-        }
-        rc = move_apart(rewriter, !is_held);
-        if ((rc == -EIO || rc == -ENOSPC) && n_planned > 1) {
-            n_together = 1;
-            rc = 0;
-            continue;
-        }
-        if (rc == -EIO) {
-            sparse_objects_postpone(&rewriter->sparse, &ids[i],
-                                    clock_mono_ms() + UNREADABLE_MS);
-            rc = 0;
-        } else if (rc == -ENOSPC && is_held) {
-            sparse_objects_postpone(&rewriter->sparse, &ids[i],
-                                    clock_mono_ms() + QUIET_MS_MAX);
-            rc = 0;
-        }
-        i += n_planned;
-    }
-    return rc;
-}
-
-/* Empty the objects that have been sparse for long enough. */
-static int empty_objects(struct rewriter *rewriter, int64_t quiet_ms)
-{
-    int64_t end_ms = clock_mono_ms() + EMPTYING_MS;
-    struct object_id ids[OBJECTS_MAX];
-    size_t n = 1;
-    int rc = look_at_objects(rewriter, quiet_ms);
-
-    while (rc == 0 && n > 0 && clock_mono_ms() < end_ms) {
-        n = sparse_objects_pick(&rewriter->sparse, OBJECTS_MAX, ids);
-        rc = empty_these(rewriter, ids, n);
-    }
-    return rc;
 }
 
 /* ----------------------------------------------------------- rewrite queue */
@@ -504,12 +377,12 @@ static int work(struct rewriter *rewriter)
     int64_t after_ms = (int64_t)rewriter->map->rewrite_after_s * 1000;
     int64_t quiet_ms =
         after_ms > 0 && after_ms < QUIET_MS_MAX ? after_ms : QUIET_MS_MAX;
-    int rc = after_ms > 0 ? empty_objects(rewriter, quiet_ms) : 0;
     int pack_rc;
+    int rc;
 
-    if (rc != 0 || (!atomic_exchange(&rewriter->is_urged, false) &&
-                    clock_mono_ms() < rewriter->scanned_ms + quiet_ms)) {
-        return rc;
+    if (!atomic_exchange(&rewriter->is_urged, false) &&
+        clock_mono_ms() < rewriter->scanned_ms + quiet_ms) {
+        return 0;
     }
     rc = rewrite_files(rewriter);
     pack_rc = pack_files(rewriter, quiet_ms);
@@ -653,6 +526,11 @@ void rewriter_urge(struct rewriter *rewriter)
     rewriter->is_urged = true;
 }
 
+const struct extent_mover *rewriter_get_mover(const struct rewriter *rewriter)
+{
+    return &rewriter->mover;
+}
+
 uint64_t rewriter_get_rate(struct rewriter *rewriter)
 {
     uint64_t bytes_per_s;
@@ -683,7 +561,6 @@ static void close_job(void *state)
 {
     struct rewriter *rewriter = state;
 
-    sparse_objects_close(&rewriter->sparse);
     busy_files_close(&rewriter->busy);
     cluster_map_unref(rewriter->map);
     rate_meter_close(&rewriter->rate_meter);

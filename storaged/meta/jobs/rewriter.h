@@ -1,11 +1,6 @@
-/* The rewriter moves file data to new objects, so that old objects can be
- * deleted or files become less fragmented. It handles:
+/* The rewriter moves file data to new objects, so that it is stored as its
+ * files need it. Dead bytes are left to cleaner.h. It handles:
  *
- *   sparse objects   Less than half of the object is live, because files were
- *                    overwritten or deleted. After a delay (sparse_objects.h)
- *                    the remainder is moved and the object becomes garbage.
- *                    Full nodes accept the copy, since it frees more space
- *                    than it takes, unless a backup holds the object.
  *   noted files      Files queued by meta_rewrite.h: they have many small
  *                    extents, or their policy has a different erasure code
  *                    than their objects. Small extents are merged once the
@@ -26,6 +21,7 @@
  * (extent_mover.h). */
 #pragma once
 
+#include "storaged/meta/jobs/extent_mover.h"
 #include "storaged/meta/shard/shard_job.h"
 
 struct rewriter; /* the state of the job */
@@ -41,6 +37,10 @@ void rewriter_urge(struct rewriter *rewriter);
 
 /* Serve a PackFileRequest, and consume `rpc`. Does not block. */
 void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc);
+
+/* Its mover, borrowed. That stops with the shard's jobs, and while slots move.
+ */
+const struct extent_mover *rewriter_get_mover(const struct rewriter *rewriter);
 
 /* The recent rate, in bytes moved per second. Any thread. */
 uint64_t rewriter_get_rate(struct rewriter *rewriter);

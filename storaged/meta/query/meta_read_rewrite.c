@@ -6,6 +6,7 @@
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/db/meta_object.h"
+#include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 int meta_read_sparse(struct meta_reader *reader,
@@ -21,6 +22,36 @@ int meta_read_sparse(struct meta_reader *reader,
     *ret_n = 0;
     SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
         ret_ids[(*ret_n)++] = meta_sql_object(rows, 0);
+    }
+    return rc;
+}
+
+int meta_read_worn(struct meta_reader *reader,
+                   int (*visit)(void *context, const struct meta_worn *object),
+                   void *context)
+{
+    static const char worn[] =
+        "SELECT session, serial, size, live FROM object WHERE live > 0"
+        " AND size - live >= max(size / 64, 4096)";
+    struct meta_holds holds;
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_read_holds(reader, &holds);
+
+    if (rc == 0) {
+        rc = meta_sql_query(&reader->sql, worn, NULL, 0, &rows);
+    }
+    SQL_FOR_ROWS (rows, &rc) {
+        const struct meta_worn object = { meta_sql_object(rows, 0),
+                                          meta_sql_u64(rows, 2),
+                                          meta_sql_u64(rows, 3) };
+        bool is_needed = object_id_shard(&object.id) != reader->db->id.shard;
+
+        if (!is_needed && holds.left_ms_max > 0) {
+            rc = meta_read_any_covered(reader, &object.id, 1, &is_needed);
+        }
+        if (rc == 0 && !is_needed) {
+            rc = visit(context, &object);
+        }
     }
     return rc;
 }

@@ -35,10 +35,25 @@ MUST_CHECK int meta_read_sparse(struct meta_reader *reader,
                                 struct object_id *ret_ids,
                                 size_t *ret_n);
 
+/* A *worn* object is live, but at least a 64th and 4 KiB of it are dead. */
+struct meta_worn {
+    struct object_id id;
+    uint64_t size;
+    uint64_t live;
+};
+
+/* Pass each worn object to `visit`, and stop at its first error. Left out are
+ * those whose emptying may free nothing: the borrowed ones, and those that a
+ * backup holds. This reads all objects of the shard. */
+MUST_CHECK int meta_read_worn(struct meta_reader *reader,
+                              int (*visit)(void *context,
+                                           const struct meta_worn *object),
+                              void *context);
+
 /* List the pieces of an object that files or snapshots have, in no particular
- * order. The list is empty if the object is no longer sparse; each clone counts
- * separately toward the live bytes. The pieces therefore total less than
- * OBJECT_SIZE_MAX / 2 bytes. */
+ * order. The list is empty if the object no longer has dead bytes; each clone
+ * counts separately toward the live bytes. The pieces therefore total less than
+ * OBJECT_SIZE_MAX bytes. */
 MUST_CHECK int meta_read_on_object(struct meta_reader *reader,
                                    const struct object_id *id,
                                    size_t limit,

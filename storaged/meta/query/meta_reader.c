@@ -22,13 +22,13 @@
     " AND (o.serial >> 56 = ?4 OR ?4 < 0)" /* OBJECT_SHARD_SHIFT */         \
     " ORDER BY o.session, o.serial LIMIT ?3"
 
-/* The pieces that a table has in the object (?1, ?2), if that is sparse. */
-#define ON_SPARSE(table, died)                                             \
+/* The pieces that a table has in the object (?1, ?2), if it has dead bytes. */
+#define ON_OBJECT(table, died)                                             \
     "SELECT e.ino, e.offset, e.length, e.object_offset, o.session,"        \
     " o.serial, o.size, o.k, o.m, o.unit, o.missing, o.live, " died        \
     " FROM object o CROSS JOIN " table " e INDEXED BY " table "_object"    \
     " ON e.session = o.session AND e.serial = o.serial AND e.session <> 0" \
-    " WHERE o.session = ?1 AND o.serial = ?2 AND " META_IS_SPARSE
+    " WHERE o.session = ?1 AND o.serial = ?2 AND o.live < o.size"
 
 #define IS_KEPT                                            \
     "EXISTS (SELECT 1 FROM kept WHERE session = o.session" \
@@ -114,9 +114,9 @@ static const char *const reader_texts[READ_STATEMENTS] = {
                     " AND (session, serial) > (?1, ?2)"
                     " ORDER BY session, serial LIMIT ?3",
     /* Each piece is followed by its object. */
-    [READ_ON_OBJECT] = ON_SPARSE("extent", "0") " LIMIT ?3",
+    [READ_ON_OBJECT] = ON_OBJECT("extent", "0") " LIMIT ?3",
     [READ_ALL_ON_OBJECT] =
-        ON_SPARSE("extent", "0") " UNION ALL " ON_SPARSE("old_extent",
+        ON_OBJECT("extent", "0") " UNION ALL " ON_OBJECT("old_extent",
                                                          "e.died") " LIMIT ?3",
     [READ_PIECES] =
         "SELECT e.ino, e.offset, e.length, e.object_offset, o.session,"

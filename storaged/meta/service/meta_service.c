@@ -226,6 +226,7 @@ static void begin_step(struct pool_task *task)
     usage_service_wake(service->usage, NULL);
     feed_service_wake(service->feed);
     rewriter_wake(service->rewriter);
+    cleaner_wake(service->cleaner);
     coding_search_restart(service->codings);
 }
 
@@ -312,6 +313,11 @@ static int jobs_new(struct meta_service *service,
     service->garbage = shard_job_new(jobs, &garbage_job);
     service->healer = shard_job_new(jobs, &healer_job);
     service->rewriter = shard_job_new(jobs, &rewriter_job);
+    service->cleaner = shard_job_new(jobs, &cleaner_job);
+    if (service->cleaner != NULL) {
+        cleaner_connect(service->cleaner, rewriter_get_mover(service->rewriter),
+                        service->garbage);
+    }
     service->codings = shard_job_new(jobs, &coding_search_job);
     service->checker = shard_job_new(jobs, &checker_job);
     service->usage = shard_job_new(jobs, &usage_service_job);

@@ -4,6 +4,7 @@
 
 #include "storaged/meta/feed/close_probe.h"
 #include "storaged/meta/feed/feed_service.h"
+#include "storaged/meta/jobs/cleaner.h"
 #include "storaged/meta/jobs/coding_search.h"
 #include "storaged/meta/jobs/garbage.h"
 #include "storaged/meta/jobs/healer.h"
@@ -44,6 +45,7 @@ struct meta_service {
     struct garbage *garbage;
     struct healer *healer;
     struct rewriter *rewriter;
+    struct cleaner *cleaner;
     struct coding_search *codings;
     struct usage_service *usage;
     struct feed_service *feed;

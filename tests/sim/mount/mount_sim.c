@@ -68,6 +68,7 @@ __typeof__(rpc_client_new) __wrap_rpc_client_new;
 __typeof__(rpc_client_set_identity) __wrap_rpc_client_set_identity;
 __typeof__(cluster_client_get_map) __wrap_cluster_client_get_map;
 __typeof__(cluster_space_query) __wrap_cluster_space_query;
+__typeof__(cluster_space_query_within) __wrap_cluster_space_query_within;
 __typeof__(rpc_client_free) __wrap_rpc_client_free;
 __typeof__(link_faults_get) __wrap_link_faults_get;
 __typeof__(block_client_new) __wrap_block_client_new;
@@ -137,6 +138,15 @@ int __wrap_cluster_space_query(struct rpc_client *rpc,
     (void)map;
     (void)space;
     return -EHOSTUNREACH;
+}
+
+int __wrap_cluster_space_query_within(struct rpc_client *rpc,
+                                      const struct cluster_map *map,
+                                      int64_t timeout_ms,
+                                      struct cluster_space *space)
+{
+    (void)timeout_ms;
+    return __wrap_cluster_space_query(rpc, map, space);
 }
 
 void __wrap_rpc_client_free(struct rpc_client *rpc)

@@ -462,6 +462,8 @@ START_TEST(an_object_that_was_cloned_since_is_not_copied)
         rewrite_plan_objects(f.reader, &policy, &id, 1, &planned, &n), 0);
     ck_assert_uint_eq(planned.n, 1);
     ck_assert_int_eq(meta_fixture_clone(&f, other, 120000, file, 0, 80000), 0);
+    ck_assert_int_eq(meta_fixture_clone(&f, other, 120000, file, 80000, 40000),
+                     0); /* its extents are now as long as the object */
     ck_assert_int_eq(
         rewrite_plan_objects(f.reader, &policy, &id, 1, &planned, &n), 0);
     ck_assert_uint_eq(planned.n, 0);

@@ -1,9 +1,10 @@
-/* The order and the times at which sparse objects are emptied. No object is
- * emptied here, as if all were unreadable. */
+/* The order and the times at which objects with dead bytes are emptied. No
+ * object is emptied here, as if all were unreadable. */
 #include <check.h>
 
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/jobs/sparse_objects.h"
+#include "storaged/meta/jobs/victims.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
@@ -80,6 +81,55 @@ START_TEST(objects_wait_when_they_are_new_and_after_a_failure)
 }
 END_TEST
 
+static void set_live(unsigned serial, unsigned live)
+{
+    char *sql = sqlite3_mprintf("UPDATE object SET live = %u WHERE serial = %u",
+                                live, serial);
+
+    ck_assert_int_eq(meta_sql_exec(&f.db->writer, sql), 0);
+    sqlite3_free(sql);
+}
+
+START_TEST(victims_are_ranked_by_dead_share_and_age)
+{
+    struct victims victims = { 0 };
+
+    add_objects(4);
+    set_live(1, 990000); /* too little is dead */
+    set_live(2, 800000);
+    set_live(3, 700000);
+    set_live(4, 0); /* garbage */
+    ck_assert_int_eq(victims_survey(f.reader, &victims, 1), 0);
+    ck_assert_uint_eq(victims.n, 2);
+    ck_assert_uint_eq(victims.items[0].object.id.serial, 3);
+    set_live(3, 600000);
+    ck_assert_int_eq(victims_survey(f.reader, &victims, 100000), 0);
+    ck_assert_uint_eq(victims.items[0].object.id.serial, 2);
+    ck_assert_int_eq(victims_survey(f.reader, &victims, 200000), 0);
+    ck_assert_uint_eq(victims.items[0].object.id.serial, 3);
+    ck_assert_int_eq(victims.changed_ms, 100000);
+    victims_close(&victims);
+}
+END_TEST
+
+START_TEST(skipped_victims_hide_no_others)
+{
+    struct victims victims = { 0 };
+
+    add_objects(VICTIMS_MAX + 1);
+    set_live(1, 900000);
+    ck_assert_int_eq(victims_survey(f.reader, &victims, 1), 0);
+    ck_assert_uint_eq(victims.n, VICTIMS_MAX);
+    for (size_t i = 0; i < victims.n; i++) {
+        ck_assert_uint_ne(victims.items[i].object.id.serial, 1);
+        victims.items[i].skip_until_ms = QUIET_MS;
+    }
+    ck_assert_int_eq(victims_survey(f.reader, &victims, 2), 0);
+    ck_assert_uint_eq(victims.items[0].object.id.serial, 1);
+    victims_close(&victims);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("sparse_objects");
@@ -90,6 +140,8 @@ int main(void)
     tcase_add_loop_test(tcase, every_object_gets_turns_although_none_goes_away,
                         0, 2);
     tcase_add_test(tcase, objects_wait_when_they_are_new_and_after_a_failure);
+    tcase_add_test(tcase, victims_are_ranked_by_dead_share_and_age);
+    tcase_add_test(tcase, skipped_victims_hide_no_others);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -1,0 +1,69 @@
+#include "client/meta/meta_reclaim.h"
+
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "proto/stubs.pb-c.h"
+
+#include "client/meta/meta_client_internal.h"
+
+#define RECLAIM_MS 3000
+
+/* Send the requests, and add the replies to `*outlook`. Returns the request
+ * whose shard has the best object, or NULL. */
+static Gabion__MakeRoomRequest *send_all(struct meta_client *client,
+                                         Gabion__MakeRoomRequest *requests,
+                                         size_t n,
+                                         struct meta_outlook *outlook)
+{
+    struct meta_scatter_call shots[SHARDS_MAX] = {};
+    Gabion__MakeRoomRequest *best = NULL;
+    uint32_t best_worth = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        shots[i].call = (struct meta_call){
+            .shard = requests[i].shard,
+            RPC_CALL(rpc_meta_make_room, &requests[i]),
+        };
+    }
+    meta_call_scatter(&client->caller, shots, n, clock_mono_ms() + RECLAIM_MS);
+    for (size_t i = 0; i < n; i++) {
+        const Gabion__MakeRoomReply *reply = (const void *)shots[i].reply;
+
+        if (reply == NULL) {
+            continue;
+        }
+        outlook->is_cleaning |= reply->is_cleaning;
+        outlook->has_garbage |= reply->has_garbage;
+        outlook->working_size = MAX(outlook->working_size,
+                                    MIN(reply->working_size, OBJECT_SIZE_MAX));
+        if (reply->worth > best_worth) {
+            best = &requests[i];
+            best_worth = reply->worth;
+        }
+        protobuf_c_message_free_unpacked(shots[i].reply, NULL);
+    }
+    return best;
+}
+
+struct meta_outlook meta_reclaim(struct meta_client *client,
+                                 uint32_t disk_class,
+                                 uint64_t wanted)
+{
+    Gabion__MakeRoomRequest requests[SHARDS_MAX];
+    size_t n = meta_client_n_shards(client);
+    struct meta_outlook outlook = {};
+    Gabion__MakeRoomRequest *best;
+
+    for (size_t i = 0; i < n; i++) {
+        requests[i] =
+            MAKE_ROOM_REQUEST(.cluster = client->cluster, .shard = (uint32_t)i,
+                              .disk_class = disk_class);
+    }
+    best = send_all(client, requests, n, &outlook);
+    if (best != NULL && wanted > 0 && !outlook.is_cleaning) {
+        best->wanted = wanted;
+        (void)send_all(client, best, 1, &outlook);
+    }
+    return outlook;
+}

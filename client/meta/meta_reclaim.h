@@ -1,0 +1,21 @@
+/* Has the shards free dead space: see proto/reclaim.proto. Thread-safe. */
+#pragma once
+
+#include <stdint.h>
+
+#include "client/meta/meta_client.h"
+
+/* The MakeRoomReplies of all shards together. */
+struct meta_outlook {
+    bool is_cleaning;
+    bool has_garbage;
+    uint64_t working_size;
+};
+
+/* Have all shards collect their garbage. Unless `wanted` is 0 or a shard is
+ * cleaning already, have the one with the best object begin. Only one does,
+ * because each copy takes room until it is complete. Shards that do not reply
+ * within seconds, or are of an earlier release, are left out. */
+struct meta_outlook meta_reclaim(struct meta_client *client,
+                                 uint32_t disk_class,
+                                 uint64_t wanted);

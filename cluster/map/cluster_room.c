@@ -1,0 +1,38 @@
+#include "cluster/map/cluster_room.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+#include "cluster/map/cluster_space.h"
+
+#define QUERY_MS 500
+
+/* An object takes at most this part of the capacity, in whole steps of the
+ * largest stripe. */
+#define OBJECT_PART 128u
+#define OBJECT_STEP (UINT64_C(4) << 20)
+
+int cluster_room_query(struct rpc_client *rpc,
+                       const struct cluster_map *map,
+                       const struct objio_policy *policy,
+                       struct cluster_room *ret_room)
+{
+    struct cluster_space space = { 0 };
+    struct cluster_room room = { 0 };
+    int rc = cluster_space_query_within(rpc, map, QUERY_MS, &space);
+
+    if (rc == 0 && policy->disk_class != DISK_CLASS_ANY) {
+        cluster_space_keep_class(&space, map, policy->disk_class);
+    }
+    if (rc == 0 && space.n > 0) { /* a class may have lost nodes */
+        struct objio_policy code = { .k = MIN(policy->k, (uint32_t)space.n) };
+
+        code.m = MIN(policy->m, (uint32_t)space.n - code.k);
+        cluster_space_sum(&space, &code, &room.total, &room.available);
+    }
+    cluster_space_clear(&space);
+    room.object_size = MIN(room.total / OBJECT_PART, OBJECT_SIZE_MAX);
+    room.object_size = MAX(room.object_size / OBJECT_STEP, 1) * OBJECT_STEP;
+    *ret_room = room;
+    return rc == 0 && room.total == 0 ? -ENODATA : rc;
+}

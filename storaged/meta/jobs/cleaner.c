@@ -1,0 +1,571 @@
+#include "storaged/meta/jobs/cleaner.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/map/cluster_room.h"
+#include "common/clock.h"
+#include "common/thread/backoff.h"
+#include "common/thread/lock_guard.h"
+#include "proto/reclaim.pb-c.h"
+#include "storaged/meta/jobs/sparse_objects.h"
+#include "storaged/meta/jobs/victims.h"
+#include "storaged/meta/query/meta_read_hold.h"
+#include "storaged/meta/shard/meta_reply.h"
+
+/* The polling interval, and the time after which a step begins no more work. */
+#define LOOK_MS 2000
+#define STEP_MS 1000
+
+/* Upper bound on the delay before a sparse object is emptied. A shard is at
+ * rest once no object has lost bytes for REST_MS more than that delay. */
+#define QUIET_MS_MAX 60000
+#define REST_MS      20000
+
+/* At rest, an object is emptied if this part of it is dead. Dead bytes are then
+ * less than a tenth of the live ones. */
+#define REST_PART 12u
+
+/* Otherwise the dead share must also be this multiple of the free share. The
+ * copies are the cheaper, the more of the unused space is dead and not free. */
+#define FREE_FACTOR 4
+
+/* A survey is repeated after this multiple of its duration at the earliest. */
+#define SURVEY_PAUSE_FACTOR        200
+#define SURVEY_PAUSE_FACTOR_URGENT 10
+
+/* How long the room of an ample cluster is cached, for each ROOM_NODES nodes.
+ */
+#define ROOM_MS    10000
+#define ROOM_NODES 16u
+
+/* A worn object of up to this part of the capacity may fit into the reserve. */
+#define RESERVE_PART 512u
+
+/* After a failure. A copy that some nodes refuse leaves garbage on the others,
+ * so the pause grows while that lasts. Writers wait only for the shortest. */
+#define BACK_OFF_MS     5000
+#define BACK_OFF_MS_MAX 600000
+
+/* How long unreadable data is skipped. */
+#define UNREADABLE_MS ((int64_t)600 * 1000)
+
+/* Objects that are emptied together. */
+#define OBJECTS_MAX 64u
+
+struct known_room {
+    struct cluster_room room; /* zeros: unknown */
+    int64_t until_ms;
+};
+
+struct cleaner {
+    struct shard_job job;
+    struct garbage *garbage;   /* borrowed */
+    struct cluster_map *map;   /* counted: while a step runs */
+    struct rewrite_plan *plan; /* owned: while objects are emptied */
+    struct extent_mover mover;
+    struct sparse_objects sparse;
+    int64_t look_ms; /* when the work that no writer waits for is due */
+
+    struct victims victims;
+    int64_t current_ms;        /* when they were last known to be up to date */
+    int64_t surveyed_ms;       /* the end of the last survey */
+    int64_t survey_ms;         /* its duration */
+    uint64_t surveyed_applied; /* shard_applied() at its start */
+    struct known_room rooms[DISK_CLASSES];
+
+    uint64_t live_max;   /* since the last failure, larger objects are left */
+    int64_t failed_ms;   /* the time of that failure */
+    int64_t back_off_ms; /* the pause after it; 0: a success has followed */
+
+    /* Guarded by job.lock. While `is_cleaning`, all requests get this reply. */
+    Gabion__MakeRoomReply outlook;
+};
+
+/* Which victims to empty. */
+struct need {
+    uint32_t disk_class;
+    uint64_t wanted; /* dead bytes; 0: no writer waits */
+};
+
+static int64_t quiet_ms(const struct cleaner *cleaner)
+{
+    return MIN((int64_t)cleaner->map->rewrite_after_s * 1000, QUIET_MS_MAX);
+}
+
+static bool may_work(const struct cleaner *cleaner)
+{
+    return cleaner->mover.copier != NULL && quiet_ms(cleaner) > 0 &&
+           !cleaner->mover.is_stopping(cleaner->mover.context);
+}
+
+static void set_cleaning(struct cleaner *cleaner, bool is_cleaning)
+{
+    LOCK_GUARD(&cleaner->job.lock);
+    cleaner->outlook.is_cleaning = is_cleaning;
+}
+
+/* ----------------------------------------------------------------- emptying */
+
+/* Carry out the plan. Its old extents come last and get an object of their own,
+ * so deleting their snapshots leaves no dead bytes among live ones. */
+static int move_apart(struct cleaner *cleaner, bool makes_room)
+{
+    struct rewrite_plan *plan = cleaner->plan;
+    size_t n_left = plan->n;
+    int rc = 0;
+
+    while (rc == 0 && n_left > 0) {
+        bool is_old = plan->pieces[0].died != 0;
+
+        plan->n = 0;
+        plan->bytes = 0;
+        while (plan->n < n_left &&
+               (plan->pieces[plan->n].died != 0) == is_old) {
+            plan->bytes += plan->pieces[plan->n++].length;
+        }
+        rc = extent_mover_run(&cleaner->mover, plan, makes_room);
+        n_left -= plan->n;
+        memmove(plan->pieces, &plan->pieces[plan->n],
+                n_left * sizeof plan->pieces[0]);
+    }
+    return rc;
+}
+
+/* Empty the first `*ret_n` of the `n` objects, at least one. An object with
+ * more pieces than a plan holds frees nothing until the last has moved.
+ * Errors: -EAGAIN these objects must wait; those of extent_mover_run() */
+static int empty_first(struct cleaner *cleaner,
+                       const struct object_id *ids,
+                       size_t n,
+                       size_t *ret_n)
+{
+    struct rewrite_plan *plan = cleaner->plan;
+    struct meta_piece first = { 0 };
+    bool has_more = true;
+    bool is_held = false; /* by a backup, so that no space is freed yet */
+    int rc = 0;
+
+    *ret_n = 1;
+    while (rc == 0 && has_more) {
+        rc = SHARD_QUERY(cleaner->job.shard, rewrite_plan_objects,
+                         &cleaner->map->policy, ids, n, plan, ret_n);
+        if (rc == 0) {
+            rc = SHARD_QUERY(cleaner->job.shard, meta_read_any_covered, ids,
+                             *ret_n, &is_held);
+        }
+        if (rc != 0 || plan->n == 0) {
+            break;
+        }
+        if (first.length > 0 && plan->pieces[0].live >= first.live) {
+            return -EAGAIN; /* the shard has declined the last move */
+        }
+        first = plan->pieces[0];
+        has_more = plan->n == REWRITE_PIECES_MAX;
+        n = *ret_n;
+        rc = move_apart(cleaner, !is_held);
+    }
+    return rc == -ENOSPC && is_held ? -EAGAIN : rc;
+}
+
+/* The same objects are tried one by one if a group fails. `*ret_n` objects have
+ * been emptied, and an error is that of the next. */
+static int empty(struct cleaner *cleaner,
+                 const struct object_id *ids,
+                 size_t n,
+                 size_t *ret_n)
+{
+    size_t n_together = n;
+    int rc = 0;
+
+    *ret_n = 0;
+    cleaner->plan = malloc(sizeof *cleaner->plan);
+    if (cleaner->plan == NULL) {
+        return -ENOMEM;
+    }
+    while (rc == 0 && *ret_n < n) {
+        size_t n_planned;
+
+        rc = empty_first(cleaner, &ids[*ret_n], MIN(n_together, n - *ret_n),
+                         &n_planned);
+        if (rc == 0) {
+            *ret_n += n_planned;
+            cleaner->back_off_ms = 0;
+        } else if ((rc == -EIO || rc == -ENOSPC || rc == -EAGAIN) &&
+                   n_planned > 1) {
+            n_together = 1;
+            rc = 0;
+        }
+    }
+    free(cleaner->plan);
+    cleaner->plan = NULL;
+    return rc;
+}
+
+/* When to retry an object after the error `rc`; 0 if others would fail too. */
+static int64_t retry_time_ms(int rc)
+{
+    return rc == -EIO      ? clock_mono_ms() + UNREADABLE_MS
+           : rc == -EAGAIN ? clock_mono_ms() + QUIET_MS_MAX
+                           : 0;
+}
+
+/* Leave objects of more than `live_max` live bytes for a while. */
+static void back_off(struct cleaner *cleaner, int rc, uint64_t live_max)
+{
+    static struct log_limit limit;
+
+    shard_job_report(cleaner->job.shard, &limit, "cannot rewrite objects",
+                     rc != -ESTALE ? rc : 0);
+    cleaner->live_max = live_max;
+    cleaner->failed_ms = clock_mono_ms();
+    cleaner->back_off_ms =
+        backoff_next(cleaner->back_off_ms, BACK_OFF_MS, BACK_OFF_MS_MAX);
+}
+
+static uint64_t live_limit(const struct cleaner *cleaner, bool is_awaited)
+{
+    int64_t pause_ms = is_awaited ? MIN(cleaner->back_off_ms, BACK_OFF_MS)
+                                  : cleaner->back_off_ms;
+
+    return clock_mono_ms() < cleaner->failed_ms + pause_ms ? cleaner->live_max
+                                                           : UINT64_MAX;
+}
+
+/* ----------------------------------------------------------- sparse objects */
+
+static int update_sparse(struct meta_reader *reader, struct cleaner *cleaner)
+{
+    return sparse_objects_update(&cleaner->sparse, reader, clock_mono_ms(),
+                                 quiet_ms(cleaner));
+}
+
+/* Returns whether more may be due at once. */
+static bool empty_sparse(struct cleaner *cleaner)
+{
+    struct object_id ids[OBJECTS_MAX];
+    int rc = SHARD_QUERY(cleaner->job.shard, update_sparse, cleaner);
+    size_t n =
+        rc == 0 ? sparse_objects_pick(&cleaner->sparse, OBJECTS_MAX, ids) : 0;
+
+    for (size_t i = 0; rc == 0 && i < n;) {
+        size_t n_emptied;
+
+        set_cleaning(cleaner, true);
+        rc = empty(cleaner, &ids[i], n - i, &n_emptied);
+        i += n_emptied;
+        if (retry_time_ms(rc) != 0) {
+            sparse_objects_postpone(&cleaner->sparse, &ids[i++],
+                                    retry_time_ms(rc));
+            rc = 0;
+        }
+    }
+    if (rc != 0) {
+        back_off(cleaner, rc, rc == -ENOSPC ? OBJECT_SIZE_MAX / 2 : 0);
+    }
+    return rc == 0 && n == OBJECTS_MAX;
+}
+
+/* ------------------------------------------------------------------ victims */
+
+static void survey(struct cleaner *cleaner, int64_t pause_factor)
+{
+    uint64_t applied = shard_applied(cleaner->job.shard);
+    int64_t start_ms = clock_mono_ms();
+    int rc;
+
+    if (applied == cleaner->surveyed_applied) {
+        cleaner->current_ms = start_ms;
+        return;
+    }
+    if (start_ms < cleaner->surveyed_ms + cleaner->survey_ms * pause_factor) {
+        return;
+    }
+    cleaner->current_ms = start_ms;
+    rc = SHARD_QUERY(cleaner->job.shard, victims_survey, &cleaner->victims,
+                     start_ms);
+    cleaner->surveyed_ms = clock_mono_ms();
+    cleaner->survey_ms = cleaner->surveyed_ms - start_ms;
+    cleaner->surveyed_applied = rc == 0 ? applied : 0;
+    if (rc != 0) {
+        back_off(cleaner, rc, 0);
+    }
+}
+
+/* The room on the disks that hold the victim. */
+static const struct cluster_room *room_for(struct cleaner *cleaner,
+                                           const struct victim *victim)
+{
+    struct objio_policy policy = cleaner->map->policy;
+    int64_t now_ms = clock_mono_ms();
+    struct known_room *known;
+
+    policy.disk_class = (uint8_t)object_id_class(&victim->object.id);
+    known = &cleaner->rooms[policy.disk_class];
+    if (now_ms >= known->until_ms) {
+        int rc = cluster_room_query(cleaner->job.host->rpc, cleaner->map,
+                                    &policy, &known->room);
+        bool is_short =
+            rc == 0 && known->room.available < known->room.total / FREE_FACTOR;
+
+        known->until_ms =
+            now_ms + (is_short ? LOOK_MS : ROOM_MS) *
+                         (int64_t)(1 + cleaner->map->n_nodes / ROOM_NODES);
+    }
+    return &known->room;
+}
+
+static bool is_worthwhile(struct cleaner *cleaner, const struct victim *victim)
+{
+    const struct meta_worn *object = &victim->object;
+    uint64_t dead = object->size - object->live;
+    const struct cluster_room *room;
+
+    if (dead * REST_PART < object->size) {
+        return false;
+    }
+    if (cleaner->current_ms >=
+        cleaner->victims.changed_ms + quiet_ms(cleaner) + REST_MS) {
+        return true;
+    }
+    room = room_for(cleaner, victim);
+    return (double)dead * (double)room->total >
+           (double)object->size * (double)room->available * FREE_FACTOR;
+}
+
+static bool is_in_class(const struct victim *victim, uint32_t disk_class)
+{
+    uint32_t own = object_id_class(&victim->object.id);
+
+    return disk_class == DISK_CLASS_ANY || own == DISK_CLASS_ANY ||
+           own == disk_class;
+}
+
+/* A copy that stops halfway takes space and frees none. The figures lack the
+ * reserve, for which sparse objects are always tried. */
+static bool may_fit(struct cleaner *cleaner, const struct victim *victim)
+{
+    const struct cluster_room *room = room_for(cleaner, victim);
+    uint64_t live = victim->object.live;
+
+    return room->total == 0 || live * 2 < victim->object.size ||
+           live <= MAX(room->available, room->total / RESERVE_PART);
+}
+
+static bool suits(struct cleaner *cleaner,
+                  const struct victim *victim,
+                  const struct need *need)
+{
+    return clock_mono_ms() >= victim->skip_until_ms &&
+           victim->object.live <= live_limit(cleaner, need->wanted > 0) &&
+           is_in_class(victim, need->disk_class) &&
+           (need->wanted > 0 || is_worthwhile(cleaner, victim)) &&
+           may_fit(cleaner, victim);
+}
+
+/* Choose the best victims that fill one object. Returns their number. */
+static size_t choose(struct cleaner *cleaner,
+                     const struct need *need,
+                     struct victim *ret_chosen[OBJECTS_MAX])
+{
+    uint64_t live = 0;
+    size_t n = 0;
+
+    for (size_t i = 0; i < cleaner->victims.n && n < OBJECTS_MAX; i++) {
+        struct victim *victim = &cleaner->victims.items[i];
+
+        if (!suits(cleaner, victim, need)) {
+            continue;
+        }
+        live += victim->object.live;
+        if (n > 0 && (live > room_for(cleaner, victim)->object_size ||
+                      victim->worth < ret_chosen[0]->worth / 2)) {
+            break;
+        }
+        ret_chosen[n++] = victim;
+    }
+    return n;
+}
+
+/* Empty the victims, and collect them. Returns the dead bytes that they had. */
+static uint64_t empty_chosen(struct cleaner *cleaner,
+                             struct victim *const *chosen,
+                             size_t n)
+{
+    struct object_id ids[OBJECTS_MAX];
+    uint64_t freed = 0;
+    size_t n_emptied;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        ids[i] = chosen[i]->object.id;
+    }
+    set_cleaning(cleaner, true);
+    rc = empty(cleaner, ids, n, &n_emptied);
+    for (size_t i = 0; i < n_emptied; i++) {
+        uint64_t dead = chosen[i]->object.size - chosen[i]->object.live;
+
+        freed += dead;
+        cleaner->rooms[object_id_class(&ids[i])].room.available += dead;
+        chosen[i]->skip_until_ms = clock_mono_ms() + QUIET_MS_MAX;
+    }
+    assert((rc == 0) == (n_emptied == n));
+    if (retry_time_ms(rc) != 0) {
+        chosen[n_emptied]->skip_until_ms = retry_time_ms(rc);
+    } else if (rc != 0) {
+        back_off(cleaner, rc,
+                 rc == -ENOSPC ? chosen[n_emptied]->object.live / 2 : 0);
+    }
+    garbage_collect(cleaner->garbage);
+    return freed;
+}
+
+/* Returns whether more may be due at once. */
+static bool empty_victims(struct cleaner *cleaner, const struct need *need)
+{
+    int64_t end_ms = clock_mono_ms() + STEP_MS;
+    struct victim *chosen[OBJECTS_MAX];
+    uint64_t freed = 0;
+    size_t n;
+
+    do {
+        survey(cleaner, need->wanted > 0 ? SURVEY_PAUSE_FACTOR_URGENT
+                                         : SURVEY_PAUSE_FACTOR);
+        n = may_work(cleaner) ? choose(cleaner, need, chosen) : 0;
+        freed += n > 0 ? empty_chosen(cleaner, chosen, n) : 0;
+    } while (n > 0 && clock_mono_ms() < end_ms &&
+             (need->wanted == 0 || freed < need->wanted));
+    return n > 0;
+}
+
+/* ----------------------------------------------------------------- requests */
+
+static Gabion__MakeRoomReply describe(struct cleaner *cleaner,
+                                      uint32_t disk_class)
+{
+    const struct need need = { disk_class, 1 };
+    Gabion__MakeRoomReply reply;
+    size_t n = may_work(cleaner) ? cleaner->victims.n : 0;
+
+    gabion__make_room_reply__init(&reply);
+    for (size_t i = 0; i < n; i++) {
+        const struct victim *victim = &cleaner->victims.items[i];
+
+        if (is_in_class(victim, disk_class)) {
+            reply.working_size = MAX(reply.working_size, victim->object.live);
+        }
+        if (reply.worth == 0 && suits(cleaner, victim, &need)) {
+            reply.worth = MAX(victim->worth, 1);
+        }
+    }
+    return reply;
+}
+
+/* Reply to the waiting requests, and return the greatest need among them. */
+static struct need answer(struct cleaner *cleaner)
+{
+    struct shard_job_request taken[SHARD_JOB_REQUESTS_MAX];
+    size_t n = shard_job_take(&cleaner->job, SHARD_JOB_REQUESTS_MAX, taken);
+    bool has_garbage = n > 0 && garbage_urge(cleaner->garbage);
+    struct need need = { 0 };
+
+    if (n > 0 && may_work(cleaner)) {
+        survey(cleaner, SURVEY_PAUSE_FACTOR_URGENT);
+    }
+    for (size_t i = 0; i < n; i++) {
+        const Gabion__MakeRoomRequest *request =
+            (const void *)rpc_request_message(taken[i].rpc);
+        uint32_t disk_class = request->disk_class % DISK_CLASSES;
+        Gabion__MakeRoomReply reply = describe(cleaner, disk_class);
+
+        /* The writer would give up, but a copy may have taken the room only
+         * for a moment. */
+        if (reply.worth == 0 && reply.working_size > 0 && i == 0) {
+            memset(cleaner->rooms, 0, sizeof cleaner->rooms);
+            reply = describe(cleaner, disk_class);
+        }
+        if (reply.worth > 0 && request->wanted > need.wanted) {
+            need = (struct need){ disk_class, request->wanted };
+        }
+        reply.has_garbage = has_garbage;
+        reply.is_cleaning = need.wanted > 0;
+        (void)pthread_mutex_lock(&cleaner->job.lock);
+        cleaner->outlook = reply;
+        (void)pthread_mutex_unlock(&cleaner->job.lock);
+        rpc_reply(taken[i].rpc, &reply.base, NULL, 0, 0);
+    }
+    return need;
+}
+
+void cleaner_serve(struct cleaner *cleaner, struct rpc_request *rpc)
+{
+    Gabion__MakeRoomReply reply;
+
+    (void)pthread_mutex_lock(&cleaner->job.lock);
+    reply = cleaner->outlook;
+    (void)pthread_mutex_unlock(&cleaner->job.lock);
+    if (reply.is_cleaning) {
+        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    } else if (shard_job_enqueue(&cleaner->job, rpc) != 0) {
+        meta_reply_error(rpc, EBUSY, NULL);
+    }
+}
+
+/* --------------------------------------------------------------- lifecycle */
+
+static int64_t cleaner_step(void *context)
+{
+    struct cleaner *cleaner = context;
+    int64_t now_ms = clock_mono_ms();
+    struct need need;
+
+    cleaner->map = shard_job_map(&cleaner->job);
+    need = answer(cleaner);
+    if (need.wanted > 0) {
+        (void)empty_victims(cleaner, &need);
+    } else if (now_ms >= cleaner->look_ms) {
+        bool has_more =
+            may_work(cleaner) && ((live_limit(cleaner, false) == UINT64_MAX &&
+                                   empty_sparse(cleaner)) ||
+                                  empty_victims(cleaner, &need));
+
+        cleaner->look_ms = has_more ? 0 : clock_mono_ms() + LOOK_MS;
+    }
+    set_cleaning(cleaner, false);
+    cluster_map_unref(cleaner->map);
+    cleaner->map = NULL;
+    now_ms = clock_mono_ms();
+    return MAX(cleaner->look_ms - now_ms, 0);
+}
+
+void cleaner_connect(struct cleaner *cleaner,
+                     const struct extent_mover *mover,
+                     struct garbage *garbage)
+{
+    cleaner->mover = *mover;
+    cleaner->garbage = garbage;
+    gabion__make_room_reply__init(&cleaner->outlook);
+}
+
+void cleaner_wake(struct cleaner *cleaner)
+{
+    worker_wake(&cleaner->job.worker);
+}
+
+static void close_job(void *state)
+{
+    struct cleaner *cleaner = state;
+
+    sparse_objects_close(&cleaner->sparse);
+    victims_close(&cleaner->victims);
+}
+
+const struct shard_job_type cleaner_job = {
+    .name = "cleaner",
+    .size = sizeof(struct cleaner),
+    .lead = cleaner_step,
+    .close = close_job,
+};

@@ -1,0 +1,37 @@
+/* The cleaner frees the dead bytes of objects whose files were partly
+ * overwritten or deleted. It *empties* such an object: it moves the live bytes
+ * to a new one, and the old one becomes garbage. The share of dead bytes that
+ * makes this worthwhile depends on the need:
+ *
+ *   always                more than half, after a delay (sparse_objects.h)
+ *   space is short        four times the free share of the cluster
+ *   the shard is at rest  a twelfth
+ *   a writer waits        a 64th; see MakeRoomRequest in reclaim.proto
+ *
+ * In the last three cases the best objects come first (victims.h), and their
+ * garbage is collected before more is copied. With rewrite_after = 0 no object
+ * is emptied.
+ *
+ * It works only while this replica is the leader. After a crash, the next
+ * leader finds the same work (extent_mover.h). */
+#pragma once
+
+#include "storaged/meta/jobs/extent_mover.h"
+#include "storaged/meta/jobs/garbage.h"
+#include "storaged/meta/shard/shard_job.h"
+
+struct cleaner; /* the state of the job */
+
+extern const struct shard_job_type cleaner_job;
+
+/* Call it before the jobs start. `mover` is copied; its is_stopping() must
+ * also cover the end of this job. `garbage` is borrowed. */
+void cleaner_connect(struct cleaner *cleaner,
+                     const struct extent_mover *mover,
+                     struct garbage *garbage);
+
+/* Signal that this replica is the leader. Cheap; any thread. */
+void cleaner_wake(struct cleaner *cleaner);
+
+/* Serve a MakeRoomRequest, and consume `rpc`. Does not block. */
+void cleaner_serve(struct cleaner *cleaner, struct rpc_request *rpc);

@@ -1,0 +1,38 @@
+/* Ranks the objects of a shard that have dead bytes, by benefit and cost as in
+ * Rosenblum and Ousterhout (1992). Emptying an object frees its dead bytes, and
+ * costs its live ones. One that has lost no bytes for a while counts more,
+ * because waiting would not make it cheaper.
+ *
+ * A *survey* reads all objects of the shard, and keeps the best VICTIMS_MAX.
+ * Times are those of clock_mono_ms(). Not thread-safe. */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "storaged/meta/query/meta_read_rewrite.h"
+
+#define VICTIMS_MAX 4096u
+
+struct victim {
+    struct meta_worn object;
+    int64_t changed_ms;    /* when a survey first saw its live bytes */
+    int64_t skip_until_ms; /* the caller sets it after a failure */
+    uint32_t worth;        /* positive, unless it is skipped */
+};
+
+/* A zeroed struct is an empty set. */
+struct victims {
+    struct victim *items; /* owned: by descending worth */
+    size_t n;
+    int64_t changed_ms; /* the latest of any item so far */
+};
+
+void victims_close(struct victims *victims);
+
+/* Replace the items. After an error there are none.
+ * Errors: -ENOMEM; those of meta_read_worn() */
+MUST_CHECK int victims_survey(struct meta_reader *reader,
+                              struct victims *victims,
+                              int64_t now_ms);
