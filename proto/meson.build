@@ -3,7 +3,7 @@ protoc_c = find_program('protoc-c')
 generated = []
 schemas = []
 foreach p : ['annotation', 'block', 'carried', 'changes', 'cluster', 'feed', 'handover', 'metadata',
-             'raft', 'reclaim', 'snapshot', 'usage']
+             'raft', 'reclaim', 'snapshot', 'space', 'usage']
   schemas += files(p + '.proto')
   generated += custom_target(p + '.pb-c',
     input: p + '.proto',

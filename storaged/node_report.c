@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/map/cluster_space.h"
 #include "cluster/map/link_faults.h"
@@ -12,7 +13,9 @@
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc/rpc_metrics.h"
 #include "proto/services.pb-c.h"
+#include "storaged/block/segment/record.h"
 #include "storaged/health/disk_meter.h"
+#include "storaged/state/data_dir.h"
 
 #define CALLER_EXPIRY "gabion_caller_certificate_expiry_timestamp_seconds"
 
@@ -95,6 +98,19 @@ static void set_damage(const struct node_report *report,
     reply->n_unreported_damage = inventory.n_unreported;
 }
 
+/* The size of the headers is an estimate, because their padding varies. */
+static void set_sizes(const struct node_report *report,
+                      Gabion__NodeStatsReply *reply)
+{
+    const struct data_dir_size size = data_dir_measure(report->data_path);
+    uint64_t headers = reply->n_blocks * RECORD_ALIGN +
+                       reply->block_bytes / CHECKSUM_UNIT * sizeof(uint32_t);
+    uint64_t live = reply->block_bytes + headers + size.index;
+
+    reply->metadata_bytes = size.others + size.index + headers;
+    reply->dead_bytes = reply->used - MIN(reply->used, live);
+}
+
 void node_report_set_disks(struct node_report *report,
                            const char *data,
                            const char *metadata)
@@ -153,6 +169,7 @@ void node_report_send(void *context,
         reply->link_fault = faults.list;
         reply->n_link_fault = faults.n;
         reply->machine = report->machine;
+        set_sizes(report, reply);
         reply->has_key = has_key;
         reply->n_has_key = list_keys(report, has_key);
     }

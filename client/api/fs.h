@@ -367,7 +367,7 @@ MUST_CHECK int fs_write(const struct fs_caller *caller,
                         size_t size);
 
 /* fallocate(2), with its FALLOC_FL_* `mode`. The range counts towards
- * st_blocks, but space is not reserved. Errors: -EOPNOTSUPP any mode but
+ * st_blocks, and its holes are reserved. Errors: -EOPNOTSUPP any mode but
  * allocating, punching a hole or zeroing; -ENOSPC, -EDQUOT data for the holes
  * in the range would not fit now */
 MUST_CHECK int fs_fallocate(const struct fs_caller *caller,

@@ -26,6 +26,12 @@
 #define SMALL_SHARE 1024u
 #define SMALL_MS    30000
 
+/* Deferred reservations take at most these shares of the room: each of them,
+ * and all within the time after which the nodes know them. */
+#define DEFERRED_SHARE     256u
+#define ALL_DEFERRED_SHARE 8u
+#define DEFERRED_MS        3000
+
 /* The number of free inodes that statfs(2) reports. */
 #define INODES_FREE (UINT64_C(1) << 40)
 
@@ -339,4 +345,23 @@ uint64_t statfs_cache_room(struct statfs_cache *cache,
     }
     credit->size = wanted <= room ? room - wanted : room;
     return room;
+}
+
+bool statfs_cache_may_defer(struct statfs_cache *cache,
+                            uint64_t size,
+                            uint64_t room)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    LOCK_GUARD(&cache->lock);
+    if (now_ms >= cache->deferred_until_ms) {
+        cache->deferred_until_ms = now_ms + DEFERRED_MS;
+        cache->deferred_size = 0;
+    }
+    if (room == UINT64_MAX || size > room / DEFERRED_SHARE ||
+        cache->deferred_size + size > room / ALL_DEFERRED_SHARE) {
+        return false;
+    }
+    cache->deferred_size += size;
+    return true;
 }

@@ -42,6 +42,8 @@ struct statfs_cache {
     bool has_stat CACHED;
     bool is_renewing CACHED;
     struct statfs_credit credits[STATFS_CREDITS] CACHED; /* hashed by policy */
+    uint64_t deferred_size HINT; /* see statfs_cache_may_defer() */
+    int64_t deferred_until_ms HINT;
 };
 
 /* The arguments are borrowed for the life of the cache. */
@@ -76,3 +78,9 @@ void statfs_cache_prime(struct statfs_cache *cache);
 uint64_t statfs_cache_room(struct statfs_cache *cache,
                            uint32_t policy,
                            uint64_t wanted);
+
+/* Whether a reservation is so small a part of `room` that the nodes may learn
+ * of it later. If so, it counts towards the limit of the next ones. */
+bool statfs_cache_may_defer(struct statfs_cache *cache,
+                            uint64_t size,
+                            uint64_t room);

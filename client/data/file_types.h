@@ -28,7 +28,8 @@ struct extent {
 struct file_attr {
     uint64_t size;
     uint64_t allocated; /* bytes covered by extents */
-    uint64_t unwritten; /* this and the next three are as in Attr */
+    uint64_t unwritten; /* this and the next four are as in Attr */
+    uint64_t reserved;
     uint64_t preallocated_from;
     uint64_t preallocated_to;
     bool preallocated_has_gaps;

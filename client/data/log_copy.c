@@ -75,6 +75,9 @@ static int try_copy(struct log_object *object,
     if (object->copy == NULL) {
         rc = log_object_new_unkept(log_env_fit(object->env), pool,
                                    &object->copy);
+        if (rc == 0 && object->is_reserved) {
+            log_object_use_set_aside(object->copy);
+        }
     }
     if (rc == 0) {
         rc = copy_stripes(object, wait);

@@ -40,6 +40,9 @@
 
 #define STREAM_STEP_MIN (512u << 10)
 
+/* The unreserved bytes that an object with reserved ones may have. */
+#define STRAY_MAX (1u << 20)
+
 /* ---------------------------------------------------------------- appending */
 
 /* Data bytes that the stripe's buffer has room for. */
@@ -367,6 +370,7 @@ static void end_object(struct stripe_log *log)
     assert(log->next == NULL || log->next->size == 0);
     log_object_unref(log->next);
     log->next = NULL;
+    log->stray_size = 0;
 }
 
 bool stripe_log_switch(struct stripe_log *log, const struct log_env *env)
@@ -391,10 +395,41 @@ void stripe_log_limit(struct stripe_log *log)
     if (object != NULL && object->size < log->env->object_size_max &&
         object->size >= write_room_object_size(log->env)) {
         log->current = NULL;
+        log->stray_size = 0;
         trim(log);
         log_object_seal(object);
         log_object_push(object, false);
         log_object_unref(object);
+    }
+}
+
+void log_object_use_set_aside(struct log_object *object)
+{
+    assert(object->writer != NULL);
+    object->is_reserved = true;
+    object_writer_use_set_aside(object->writer);
+}
+
+void stripe_log_classify(struct stripe_log *log, size_t length, size_t reserved)
+{
+    const struct log_object *object = log->current;
+
+    assert(reserved <= length);
+    if (object != NULL && object->is_reserved) {
+        log->stray_size += length - reserved;
+    } else {
+        log->stray_size = object != NULL && reserved > 0 ? object->size : 0;
+    }
+    if (log->stray_size > STRAY_MAX) {
+        end_object(log);
+    }
+}
+
+void stripe_log_use_set_aside(struct stripe_log *log)
+{
+    log_object_use_set_aside(log->current);
+    if (log->next != NULL) {
+        log_object_use_set_aside(log->next);
     }
 }
 

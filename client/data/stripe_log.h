@@ -76,6 +76,7 @@ struct log_object {
     /* Too few nodes are up for its code. It also `needs_copy`, and its stripes
      * are no longer sent. */
     _Atomic bool is_too_wide TRANSIENT;
+    _Atomic bool is_reserved TRANSIENT; /* see log_object_use_set_aside() */
     /* Borrowed, or NULL: full stripes are in its journal. */
     struct ledger *ledger TRANSIENT;
     uint32_t tag TRANSIENT;            /* for the flushing thread */
@@ -126,6 +127,10 @@ MUST_CHECK int log_object_append(struct log_object *object,
                                  const uint8_t *data,
                                  size_t length,
                                  uint64_t *ret_offset);
+
+/* As object_writer_use_set_aside(), also for the object's copies. The object
+ * must not be synced yet. */
+void log_object_use_set_aside(struct log_object *object);
 
 uint64_t log_object_size(struct log_object *object);
 
@@ -214,6 +219,7 @@ struct stripe_log {
     uint64_t previous_size TRANSIENT; /* the same, at that call */
     uint64_t stream TRANSIENT;        /* see object_writer_join_stream() */
     bool is_counted TRANSIENT;        /* by write_memory_add_stream() */
+    uint64_t stray_size TRANSIENT;    /* see stripe_log_classify() */
 };
 
 /* The location of appended data. */
@@ -230,6 +236,17 @@ bool stripe_log_is_at_boundary(const struct stripe_log *log, size_t length);
  * false, and changes nothing, if `env` is large and memory allows no more such
  * logs. */
 bool stripe_log_switch(struct stripe_log *log, const struct log_env *env);
+
+/* Announce a write of `length` bytes, of which `reserved` fill a reservation.
+ * Such bytes are not refused with others, nor do others take what is set aside:
+ * the open object is sealed before it has many of both kinds. */
+void stripe_log_classify(struct stripe_log *log,
+                         size_t length,
+                         size_t reserved);
+
+/* After stripe_log_reserve(): log_object_use_set_aside() for the objects that
+ * get the bytes. */
+void stripe_log_use_set_aside(struct stripe_log *log);
 
 /* Reserve space so that appends of `length` bytes, at most object_size_max,
  * cannot fail.

@@ -51,6 +51,7 @@ static void free_file(struct file *file)
     pending_clear(&file->active);
     layout_map_clear(&file->view.layout);
     extent_map_clear(&file->view.inlined.ranges);
+    extent_map_clear(&file->view.ranges.map);
     (void)pthread_cond_destroy(&file->view.changed);
     (void)pthread_mutex_destroy(&file->lock);
     (void)pthread_mutex_destroy(&file->order.flush_lock);

@@ -112,6 +112,7 @@ static void save_members_locked(const struct file *file,
     saved->size = file->view.attr.size;
     saved->allocated = file->view.attr.allocated;
     saved->unwritten = file->view.attr.unwritten;
+    saved->reserved = file->view.attr.reserved;
     saved->preallocated_from = file->view.attr.preallocated_from;
     saved->preallocated_to = file->view.attr.preallocated_to;
     saved->preallocated_has_gaps = file->view.attr.preallocated_has_gaps;

@@ -166,6 +166,9 @@ void file_view_overlay_space(struct file_view *view,
     }
     attr->allocated = MIN(attr->allocated, space);
     attr->unwritten = space - attr->allocated;
+    attr->reserved =
+        attr->unwritten -
+        MIN(attr->unwritten, committed->unwritten - committed->reserved);
 }
 
 static int count_exactly(struct file_view *view, uint64_t *ret_space)

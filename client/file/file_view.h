@@ -37,6 +37,13 @@ struct file_inlined {
     bool is_synced_here HINT; /* has small synced writes of this mount */
 };
 
+/* The committed preallocated ranges of a file that has several: see
+ * file_reserved.c. */
+struct file_ranges {
+    struct extent_map map CACHED;
+    struct file_attr attr CACHED; /* when they were read */
+};
+
 struct file_view {
     struct file_store *store REBUILT; /* borrowed */
     uint64_t ino REBUILT;
@@ -54,6 +61,7 @@ struct file_view {
     uint64_t loading_offset TRANSIENT;
     pthread_cond_t changed; /* signaled when that becomes LOADING_NONE */
     struct file_inlined inlined HINT;
+    struct file_ranges ranges CACHED;
     struct readahead readahead HINT;
 };
 
@@ -75,6 +83,12 @@ uint64_t file_view_size(const struct file_view *view);
 
 /* No byte from this offset on is preallocated, or about to be. */
 uint64_t file_view_preallocated_end(const struct file_view *view);
+
+/* The reserved bytes that a write to the range would fill, as far as the cache
+ * can tell. */
+uint64_t file_view_count_reserved(const struct file_view *view,
+                                  uint64_t offset,
+                                  uint64_t length);
 
 /* Set the space in `attr`, which has the size and an estimate of the allocated
  * bytes with the pending changes. See file_overlay_attr(). */

@@ -31,6 +31,7 @@
 #include "client/data/log_env.h"
 #include "client/file/file_impl.h"
 #include "client/file/file_memory.h"
+#include "client/file/file_reserved.h"
 
 /* A longer write is done in pieces; each of them is all or nothing. */
 #define PIECE_MAX ((size_t)1 << 20)
@@ -230,6 +231,8 @@ static int write_log(struct file *file, const struct request *request)
 {
     /* A small file that grows moves to the log. */
     size_t moving = file->active.small_size;
+    size_t reserved =
+        file_view_count_reserved(&file->view, request->offset, request->length);
     int rc;
 
     stripe_log_limit(&file->log);
@@ -240,7 +243,11 @@ static int write_log(struct file *file, const struct request *request)
     if (file_outgrows_promise_locked(file, request->length + moving)) {
         return NEED_FLUSH;
     }
+    stripe_log_classify(&file->log, request->length, reserved);
     rc = stripe_log_reserve(&file->log, request->length + moving);
+    if (rc == 0 && reserved > 0) {
+        stripe_log_use_set_aside(&file->log);
+    }
     if (rc == 0 && file_is_pinned_locked(file)) {
         bool is_whole = log_object_pin(file->log.current);
 
@@ -374,14 +381,20 @@ static void commit_all(void *store)
     (void)rc;
 }
 
-static void admit(struct file *file, size_t length)
+/* Reserved bytes never wait for room. `offset` is as for file_count_reserved().
+ */
+static void admit(struct file *file, uint64_t offset, size_t length)
 {
     struct file_store *store = file->store;
     const struct log_env *env =
         file_store_env(store, file_store_resolve(store, file->policy));
+    uint64_t reserved = 0;
 
-    if (env != NULL) {
-        write_room_admit(env, length, commit_all, store);
+    if (file_count_reserved(file, offset, length, &reserved) != 0) {
+        reserved = MIN(reserved, length);
+    }
+    if (env != NULL && reserved < length) {
+        write_room_admit(env, length - reserved, commit_all, store);
     }
 }
 
@@ -396,7 +409,7 @@ int file_write(struct file *file,
     if (!append && offset > FILE_SIZE_MAX - length) {
         return -EFBIG;
     }
-    admit(file, length);
+    admit(file, append ? UINT64_MAX : offset, length);
     rc = file_order_change(file);
     while (rc == 0 && length > 0) {
         struct request request = { .offset = offset,

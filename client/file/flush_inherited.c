@@ -84,6 +84,9 @@ static int copy_step(struct copying *copying, struct map_extent *extent)
     extent->length = MIN(extent->length, MIN(room, STEP_SIZE));
     extent->source = &copying->object->source;
     LOCK_GUARD(&file->lock);
+    if (file_view_preallocated_end(&file->view) > extent->offset) {
+        log_object_use_set_aside(copying->object);
+    }
     if (file_is_pinned_locked(file)) {
         (void)log_object_pin(copying->object);
     }

@@ -50,6 +50,9 @@ static int pack_object(struct flush *flush, struct flush_object *object)
     if (size <= PACK_TOTAL_MAX && size <= env->object_size_max) {
         rc = log_object_append(flush->pack, data, length, &object->pack_offset);
         object->is_packed = rc == 0;
+        if (object->log->is_reserved) {
+            log_object_use_set_aside(flush->pack);
+        }
     }
     return rc;
 }

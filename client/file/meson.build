@@ -11,6 +11,7 @@ client_sources += files(
   'file_promise.c',
   'file_read.c',
   'file_record.c',
+  'file_reserved.c',
   'file_seek.c',
   'file_space.c',
   'file_state.c',

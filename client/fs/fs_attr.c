@@ -152,6 +152,7 @@ static bool overlay_pending(struct file *file, Gabion__Attr *attr)
     attr->size = data.size;
     attr->allocated = data.allocated;
     attr->unwritten = data.unwritten;
+    attr->reserved = data.reserved;
     attr->mtime_ns = data.mtime_ns;
     return !data.is_space_estimated;
 }

@@ -498,11 +498,8 @@ MUST_CHECK int fs_charge_write(struct fs_file *handle,
                                uint64_t size_max,
                                struct quota_charge *charge);
 
-/* Whether data for the holes in a range would fit now. Nothing is reserved.
- * Additional error: -ENOSPC */
-MUST_CHECK int fs_check_room(struct fs_file *handle,
-                             uint64_t offset,
-                             uint64_t length);
+/* The inode's policy, if possible without an RPC; 0 if it is not known. */
+uint32_t fs_last_known_policy(struct client *client, uint64_t ino);
 
 MUST_CHECK int fs_charge_copy(struct fs_file *source,
                               uint64_t source_offset,

@@ -9,6 +9,7 @@
 
 #include "client/fs/fs_copy.h"
 #include "client/fs/fs_impl.h"
+#include "client/fs/fs_reserve.h"
 #include "client/inode/inode_pages.h"
 #include "client/inode/inode_size.h"
 #include "client/quota/quotas.h"
@@ -316,6 +317,7 @@ int fs_fallocate(const struct fs_caller *caller,
                  uint64_t offset,
                  uint64_t length)
 {
+    struct fs_reservation reservation = { .is_claimed = false };
     int how = allocate_how(file, mode);
     int rc = fs_is_writable(file) ? fs_change_begin_open(file, false) : -EBADF;
 
@@ -331,7 +333,7 @@ int fs_fallocate(const struct fs_caller *caller,
     }
     if (rc == 0 && how != ALLOCATE_PUNCH &&
         !call_step_is_inherited(file->client->session, STEP_ALLOCATE)) {
-        rc = fs_check_room(file, offset, length);
+        rc = fs_reserve_begin(file, offset, length, &reservation);
     }
     if (rc == 0) {
         rc = fs_drop_privileges_by_user(caller, file->inode);
@@ -345,6 +347,7 @@ int fs_fallocate(const struct fs_caller *caller,
         inode_size_extended(file->inode, offset + length);
     }
     file_end_change(file->file);
+    fs_reserve_end(file, &reservation);
     return rc;
 }
 

@@ -5,6 +5,7 @@
 #include "common/feature.h"
 
 #include "client/fs/fs_impl.h"
+#include "client/fs/fs_reserve.h"
 #include "client/inode/inode_name.h"
 #include "client/quota/quotas.h"
 
@@ -64,12 +65,17 @@ int fs_charge_write(struct fs_file *handle,
 {
     struct client *client = handle->client;
     Gabion__Attr attr;
+    uint64_t reserved;
     int rc;
 
     /* The bytes of a write from before a crash are in the file already. */
-    if (!session_has_quotas(client->session) ||
-        call_step_is_inherited(client->session, STEP_WRITE)) {
+    if (call_step_is_inherited(client->session, STEP_WRITE)) {
         return 0;
+    }
+    /* This also fetches what file_write() needs to recognize those bytes. */
+    rc = fs_count_reserved(handle, offset, length, &reserved);
+    if (rc != 0 || !session_has_quotas(client->session)) {
+        return rc;
     }
     rc = fs_stale_if_missing(
         fs_attr_pending(client, inode_number(handle->inode), &attr));
@@ -88,6 +94,7 @@ int fs_charge_write(struct fs_file *handle,
     if (rc == 0 && charge->set.n > 0 && offset < attr.size) {
         rc = file_count_holes(handle->file, offset, length, &length);
     }
+    length -= MIN(length, reserved);
     return rc != 0 ? rc
                    : quota_charge_begin(charge, (struct quota_amount){
                                                     MIN(length, size_max), 0 });
@@ -283,7 +290,7 @@ void fs_end_arrival(struct client *client,
 
 /* statfs(2) must not wait for a shard that is down. Only the root can be in use
  * before its attributes have been fetched. */
-static uint32_t last_known_policy(struct client *client, uint64_t ino)
+uint32_t fs_last_known_policy(struct client *client, uint64_t ino)
 {
     struct inode *inode = inode_find(client->inodes, ino);
     uint32_t policy = 0;
@@ -301,34 +308,9 @@ static uint32_t last_known_policy(struct client *client, uint64_t ino)
 int fs_statfs(struct client *client, uint64_t ino, struct statvfs *ret_stat)
 {
     uint32_t policy = ino != 0 && statfs_cache_has_classes(&client->statfs)
-                          ? last_known_policy(client, ino)
+                          ? fs_last_known_policy(client, ino)
                           : 0;
     int rc = statfs_cache_get(&client->statfs, policy, ret_stat);
 
     return rc != 0 ? rc : quotas_limit_statfs(client->quotas, ino, ret_stat);
-}
-
-int fs_check_room(struct fs_file *handle, uint64_t offset, uint64_t length)
-{
-    struct client *client = handle->client;
-    uint64_t ino = inode_number(handle->inode);
-    struct quota_charge charge = { 0 };
-    Gabion__Attr attr;
-    uint64_t room;
-    int rc = fs_charge_write(handle, offset, length, UINT64_MAX, &charge);
-
-    quota_charge_end(&charge);
-    if (rc != 0) {
-        return rc;
-    }
-    room = statfs_cache_room(&client->statfs, last_known_policy(client, ino),
-                             length);
-    if (length <= room) {
-        return 0;
-    }
-    rc = fs_stale_if_missing(fs_attr_pending(client, ino, &attr));
-    if (rc == 0 && offset < attr.size) {
-        rc = file_count_holes(handle->file, offset, length, &length);
-    }
-    return rc == 0 && length > room ? -ENOSPC : rc;
 }

@@ -14,6 +14,7 @@ client_sources += files(
   'fs_dir.c',
   'fs_lookup.c',
   'fs_quota.c',
+  'fs_reserve.c',
   'fs_encryption.c',
   'fs_name.c',
   'fs_rename.c',

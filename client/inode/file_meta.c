@@ -28,6 +28,7 @@ struct file_attr fs_data_attr(const Gabion__Attr *attr)
     return (struct file_attr){ .size = attr->size,
                                .allocated = attr->allocated,
                                .unwritten = attr->unwritten,
+                               .reserved = attr->reserved,
                                .preallocated_from = attr->preallocated_from,
                                .preallocated_to = attr->preallocated_to,
                                .preallocated_has_gaps =
@@ -241,6 +242,7 @@ static int allocate(struct file_meta *base,
     body.offset = offset;
     body.length = length;
     body.how = how;
+    body.reserves = true;
     return submit_change(of(base), ino, &op, NULL, ret_attr);
 }
 

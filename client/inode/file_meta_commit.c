@@ -190,6 +190,7 @@ static Gabion__FileWrite *encode_write(struct space *space,
     }
     if (from->preallocated != NULL) {
         encode_preallocated(space, from, to);
+        to->reserves = to->n_preallocated > 0;
     }
     return to;
 }

@@ -429,7 +429,8 @@ static void start_put(struct block_queue *queue, struct transfer *transfer)
                           .length = op->length,
                           .n_checksum = checksum_units(op->length),
                           .keeper = queue->client->is_background,
-                          .stream = op->stream, .makes_room = op->makes_room);
+                          .stream = op->stream, .makes_room = op->makes_room,
+                          .is_reserved = op->is_reserved);
     uint8_t object[OBJECT_ID_SIZE];
 
     fill_key(&key, object, &op->key);

@@ -13,6 +13,8 @@
 #include "proto/metadata.pb-c.h"
 #include "proto/snapshot.pb-c.h"
 
+struct space_accounts;
+
 /* The kinds of request whose latency a node reports. */
 enum latency_kind {
     LATENCY_WRITE,  /* of a block */
@@ -182,6 +184,7 @@ struct cluster_status {
     Gabion__ListMountsReply *mounts; /* owned; NULL: not fetched */
     Gabion__ListSnapshotsReply *schedules; /* owned; NULL: not fetched */
     Gabion__ListSnapshotsReply *snapshots; /* owned; NULL: not fetched */
+    const struct space_accounts *accounts; /* borrowed; NULL: not fetched */
 };
 
 /* Query all nodes of the map in parallel, until `deadline_ms`

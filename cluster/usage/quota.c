@@ -34,6 +34,6 @@ double quota_used_share(const Gabion__Quota *quota)
 struct quota_amount quota_amount_of(const Gabion__Attr *attr)
 {
     return (struct quota_amount){
-        MIN(attr->allocated, attr->size) + attr->xattr_usage, 1
+        MIN(attr->allocated, attr->size) + attr->reserved + attr->xattr_usage, 1
     };
 }

@@ -274,6 +274,9 @@ int validate_attr(const Gabion__Attr *attr, struct errmsg *msg)
         rc = validate_file_size(attr->unwritten, msg);
     }
     if (rc == 0) {
+        rc = validate_file_size(attr->reserved, msg);
+    }
+    if (rc == 0) {
         rc = validate_file_size(attr->preallocated_to, msg);
     }
     if (rc == 0) {

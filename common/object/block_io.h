@@ -36,6 +36,7 @@ struct block_op {
     size_t buf_offset;         /* PUT: where in buf the block starts */
     const uint32_t *checksums; /* PUT: borrowed until done: one per 4 KiB */
     bool makes_room;           /* PUT: see object_writer_use_reserve() */
+    bool is_reserved;          /* PUT: see object_writer_use_set_aside() */
     uint64_t stream;           /* PUT: see object_writer_join_stream() */
     uint32_t offset;     /* GET: first byte wanted in the block, a multiple
                             of CHECKSUM_UNIT */

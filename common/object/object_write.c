@@ -211,6 +211,7 @@ static void start_put(struct put *put, uint32_t index, uint32_t node)
     op->length = put->block_size;
     op->stream = writer->stream;
     op->makes_room = writer->makes_room;
+    op->is_reserved = writer->is_reserved;
     op->deadline_ms = put->deadline_ms;
     op->done = put_done;
     op->context = put;

@@ -98,6 +98,11 @@ void object_writer_use_reserve(struct object_writer *writer)
     writer->makes_room = true;
 }
 
+void object_writer_use_set_aside(struct object_writer *writer)
+{
+    writer->is_reserved = true;
+}
+
 void object_writer_join_stream(struct object_writer *writer, uint64_t stream)
 {
     writer->stream = stream;

@@ -43,8 +43,9 @@ struct object_writer {
     bool makes_room;   /* see object_writer_use_reserve() */
     bool is_patient;   /* see patient_writer.h */
     _Atomic bool is_cancelled;
-    _Atomic bool is_waived; /* a stripe has fewer than min_write blocks */
-    struct cipher_key key;  /* if policy.is_encrypted */
+    _Atomic bool is_reserved; /* see object_writer_use_set_aside() */
+    _Atomic bool is_waived;   /* a stripe has fewer than min_write blocks */
+    struct cipher_key key;    /* if policy.is_encrypted */
 
     pthread_mutex_t lock;  /* protects the fields below */
     struct placed *placed; /* owned: n_blocks for each stripe below n_stripes */

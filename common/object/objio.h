@@ -176,6 +176,10 @@ void object_writer_free(struct object_writer *writer);
  * before the first put. */
 void object_writer_use_reserve(struct object_writer *writer);
 
+/* Let the further puts use the space that nodes have set aside for preallocated
+ * ranges. */
+void object_writer_use_set_aside(struct object_writer *writer);
+
 /* Have nodes store the object next to the others of its stream, which is named
  * by the serial of its first object. Call this before the first put. */
 void object_writer_join_stream(struct object_writer *writer, uint64_t stream);

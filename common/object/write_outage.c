@@ -463,7 +463,8 @@ int write_outage_check(const struct object_writer *writer)
 {
     struct write_outage *outage =
         outage_of(writer->objio, object_id_class(&writer->id));
-    int rc = refresh(writer->objio, outage, false)
+    /* A full node has room for reserved bytes, so only their puts can tell. */
+    int rc = !writer->is_reserved && refresh(writer->objio, outage, false)
                  ? decide(writer, outage, false, false)
                  : 0;
 

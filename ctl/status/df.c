@@ -7,12 +7,14 @@
 #include "cluster/map/cluster_space.h"
 #include "common/clock.h"
 #include "common/config.h"
+#include "ctl/status/accounts_print.h"
 #include "ctl/status/bottleneck.h"
 #include "ctl/status/space_use.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_classes.h"
 
 #define STATS_TIMEOUT_MS 2000
+#define ACCOUNTS_MS      10000
 
 /* The data that only backups need. */
 struct kept {
@@ -74,9 +76,11 @@ static int show(struct rpc_client *rpc,
     const struct cluster_map *map = status->map;
     struct errmsg warning;
     struct space_use use;
+    struct space_accounts accounts;
     struct kept kept;
     uint64_t total;
     uint64_t available;
+    bool has_accounts;
     int rc = cluster_space_query(rpc, map, &space);
 
     if (rc != 0) {
@@ -93,6 +97,8 @@ static int show(struct rpc_client *rpc,
     available = available < total ? available : total;
     kept = sum_kept(status, total - available);
     use = space_use_query(rpc, status);
+    has_accounts =
+        space_accounts_query(rpc, status, ACCOUNTS_MS, &accounts) == 0;
     if (json) {
         json_t *object = json_pack(
             "{s:o, s:o, s:o, s:o, s:o}", "total", json_uint(total), "used",
@@ -102,11 +108,17 @@ static int show(struct rpc_client *rpc,
 
         space_use_put(&use, &object);
         status_classes_put(status, &object);
+        if (has_accounts) {
+            accounts_put(&accounts, &object);
+        }
         json_print(object, file);
     } else {
         print(total, available, file);
         print_kept(&kept, file);
         status_classes_print(status, file);
+        if (has_accounts) {
+            accounts_print(&accounts, file);
+        }
         space_use_print(&use, file);
     }
     space_use_close(&use);

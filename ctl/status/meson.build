@@ -1,5 +1,6 @@
 ctl_sources += files(
   'bottleneck.c',
+  'accounts_print.c',
   'activity.c',
   'change_check.c',
   'df.c',

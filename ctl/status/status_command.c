@@ -5,6 +5,8 @@
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cluster/health/space_accounts.h"
+#include "cluster/health/space_status.h"
 #include "common/clock.h"
 #include "ctl/status/df.h"
 #include "ctl/status/repair_wait.h"
@@ -84,9 +86,13 @@ static const char df_help[] =
     "parity, and count only space that can hold whole stripes, with each block on a\n"
     "different node.\n"
     "\n"
-    "Below these figures are the file data that snapshots and the trash keep, the\n"
-    "largest directories of the root, and the quotas of which 90 % is used. With\n"
-    "several classes of disks, a table has the space and the tolerance of each.\n"
+    "An administrator also sees what the disks hold, with parity, and how each part\n"
+    "is freed; in JSON, that is the object accounts. It is an estimate while a node\n"
+    "is down, or if the files cannot all be examined within 10 s.\n"
+    "\n"
+    "Below that are the file data that snapshots and the trash keep, the largest\n"
+    "directories of the root, and the quotas of which 90 % is used. With several\n"
+    "classes of disks, a table has the space and the tolerance of each.\n"
     "\n"
     "The used space includes data that no file needs any more, but that is kept for a\n"
     "backup. A further line shows its size and the time left; in JSON, these are\n"
@@ -145,12 +151,18 @@ static int run_status(const struct tree_call *call, struct errmsg *msg)
                                  [HEALTH_UNKNOWN] = TREE_EXIT_FAILURE,
                                  [HEALTH_DEGRADED] = TREE_EXIT_FAILURE,
                                  [HEALTH_AT_RISK] = TREE_EXIT_CRITICAL };
+    struct space_accounts accounts;
     struct cluster_status status;
     int rc = status_collect_stable(call->rpc, call->map, STATS_TIMEOUT_MS,
                                    ELECTION_MS, &status);
 
     if (rc != 0) {
         return fail_unreachable(rc, msg);
+    }
+    if (!call->json && status_space_get(&status).data.lacks_space &&
+        space_accounts_query(call->rpc, &status, STATS_TIMEOUT_MS, &accounts) ==
+            0) {
+        status.accounts = &accounts;
     }
     status_fetch_schedules(&status, call->rpc, STATS_TIMEOUT_MS);
     status_certificates_fetch_mounts(&status, call->rpc,

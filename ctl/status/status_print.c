@@ -6,6 +6,7 @@
 #include "cluster/health/host_tolerance.h"
 #include "cluster/map/cluster_slots.h"
 #include "common/object/policy.h"
+#include "ctl/status/accounts_print.h"
 #include "ctl/status/maintenance_status.h"
 #include "ctl/status/node_list.h"
 #include "ctl/status/slot_balance.h"
@@ -444,7 +445,7 @@ void status_print(const struct cluster_status *status, bool verbose, FILE *file)
         return;
     }
     print_health(status, file);
-    status_space_print(&space, file);
+    status_space_print(&space, accounts_advise(status).text, file);
     status_space_warn(&space, print_warning, file);
     mirror_figures_print(status_mirrors(status), file);
     backup_figures_print(status->schedules, file);

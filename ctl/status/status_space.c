@@ -58,12 +58,14 @@ void status_space_warn(const struct space_status *space,
     }
 }
 
-void status_space_print(const struct space_status *space, FILE *file)
+void status_space_print(const struct space_status *space,
+                        const char *advice,
+                        FILE *file)
 {
     if (space->data.writes != WRITES_OK) {
         (void)fprintf(file, "writes: %sfile data cannot be stored: %s\n",
                       space->data.writes == WRITES_FAIL ? "" : "some ",
-                      space->data.lacks_space ? "delete files, or add disks"
+                      space->data.lacks_space ? advice
                                               : "too few nodes are up");
     } else if (space->data.is_narrow) {
         (void)fprintf(file,

@@ -15,7 +15,9 @@ void status_space_warn(const struct space_status *space,
                        void *context);
 
 /* Print a line for each kind of write that fails. */
-void status_space_print(const struct space_status *space, FILE *file);
+void status_space_print(const struct space_status *space,
+                        const char *advice, /* if disks are full */
+                        FILE *file);
 
 /* Add the member "writes" to a JSON object. */
 void status_space_put(const struct space_status *space, json_t **object);

@@ -17,6 +17,7 @@
 #include "proto/reclaim.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "proto/snapshot.pb-c.h"
+#include "proto/space.pb-c.h"
 #include "storaged/access/authorize_usage.h"
 
 /* ---------------------------------------------------------------- ownership */
@@ -615,6 +616,18 @@ static int check_pack_file(const struct authorizer *authorizer,
     int rc = check_writer(authorizer, why);
 
     return rc != 0 ? rc : check_ino(authorizer, ino, why);
+}
+
+static int check_reserve(const struct authorizer *authorizer,
+                         const Gabion__ReserveRequest *request,
+                         struct errmsg *why)
+{
+    int rc = check_writer(authorizer, why);
+
+    if (rc == 0) {
+        rc = check_session(authorizer, request->session, why);
+    }
+    return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
 }
 
 static int check_admit_policy(const struct authorizer *authorizer,

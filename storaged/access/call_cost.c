@@ -9,6 +9,7 @@
 #include "proto/reclaim.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "proto/snapshot.pb-c.h"
+#include "proto/space.pb-c.h"
 #include "proto/usage.pb-c.h"
 
 /* A request to verify a block has no length, so it costs a typical one. */

@@ -33,6 +33,7 @@
 #include "storaged/block/reclaim_queue.h"
 #include "storaged/block/row_cache.h"
 #include "storaged/block/segment_set.h"
+#include "storaged/state/set_aside.h"
 #include "storaged/state/space.h"
 
 /* Size of the table of blocks for which a warning has been logged. */
@@ -54,6 +55,7 @@ struct block_store {
     struct row_cache rows;              /* places of recently used blocks */
     struct erase_tracker erase_tracker; /* what is being erased */
     struct space space;                 /* free disk space */
+    struct set_aside aside;             /* of `space` */
     struct disk_scheduler scheduler;    /* paces background work */
     struct group_sync sync;             /* runs segment_set_sync() */
     struct block_flusher flusher;       /* the background thread */

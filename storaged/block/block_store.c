@@ -123,6 +123,7 @@ static void close_parts(struct block_store *store)
     segment_set_close(&store->set);
     row_cache_close(&store->rows);
     space_close(&store->space);
+    (void)pthread_mutex_destroy(&store->aside.lock);
     (void)pthread_mutex_destroy(&store->index_lock);
     (void)pthread_mutex_destroy(&store->totals_lock);
     (void)pthread_mutex_destroy(&store->eraser.lock);
@@ -156,6 +157,8 @@ static int open_directories(struct block_store *store,
     }
     init_parts(store, options, segments_fd);
     rc = space_init(&store->space, store->dir_fd, options->reserve);
+    (void)pthread_mutex_init(&store->aside.lock, NULL);
+    store->space.aside = &store->aside;
     if (rc == 0) {
         rc = row_cache_init(&store->rows, ROW_CACHE_SLOTS);
     }

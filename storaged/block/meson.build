@@ -1,4 +1,5 @@
 storaged_sources += files(
+  'block_aside.c',
   'block_check.c',
   'block_compact.c',
   'block_delete.c',

@@ -7,6 +7,7 @@
 #include <limits.h>
 #include <pwd.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -49,6 +50,7 @@ struct scan {
     const struct file_class *class; /* of the current file */
     char path[PATH_MAX];            /* of the current file */
     struct stat owner;              /* for change_owner() */
+    uint64_t *size;                 /* borrowed, for add_size() */
     struct errmsg *msg;             /* borrowed */
 };
 
@@ -279,4 +281,37 @@ bool data_dir_is_empty(const char *path)
         (void)closedir(dir);
     }
     return is_empty;
+}
+
+/* -------------------------------------------------------------------- sizes */
+
+/* scan.visit */
+static int add_size(const struct scan *scan, int dir, const char *name)
+{
+    struct stat file;
+
+    if (fstatat(dir, name, &file, AT_SYMLINK_NOFOLLOW) == 0) {
+        *scan->size += (uint64_t)file.st_blocks * 512;
+    }
+    return 0;
+}
+
+struct data_dir_size data_dir_measure(const char *data)
+{
+    static const struct file_class copies = { "/meta/copies", "[!.]*", R_OK };
+    static const struct file_class index = { "/blocks", "index.db?(-wal)",
+                                             R_OK };
+    struct data_dir_size size = { 0, 0 };
+    struct scan scan = { .data = data,
+                         .visit = add_size,
+                         .size = &size.others };
+
+    for (size_t i = 0; i < N_CLASSES - 1; i++) {
+        (void)scan_class(&scan, &classes[i]);
+    }
+    (void)scan_class(&scan, &copies);
+    scan.size = &size.index;
+    (void)scan_class(&scan, &index);
+    size.others -= MIN(size.others, size.index);
+    return size;
 }

@@ -3,6 +3,8 @@
  * copies, are ignored. Thread-safe. */
 #pragma once
 
+#include <stdint.h>
+
 #include "common/err.h"
 
 /* Check that this process has the permissions that a node needs on the
@@ -29,6 +31,15 @@ MUST_CHECK int data_dir_restore_owner(const char *data, struct errmsg *msg);
 MUST_CHECK int data_dir_give(const char *data,
                              const char *parent,
                              const char *name);
+
+/* The disk space of the node's files, apart from the segments. */
+struct data_dir_size {
+    uint64_t index; /* the part that block_store_stats.used includes */
+    uint64_t others;
+};
+
+/* Files that cannot be examined are left out. */
+struct data_dir_size data_dir_measure(const char *data);
 
 /* Whether `path` is a readable directory with no entry but lost+found. */
 bool data_dir_is_empty(const char *path);

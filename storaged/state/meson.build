@@ -8,6 +8,7 @@ storaged_sources += files(
   'map_tracker.c',
   'meta_dir.c',
   'sector_count.c',
+  'set_aside.c',
   'space.c',
   'state_file.c',
   'superblock.c',

@@ -9,14 +9,32 @@
 
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
+#include "storaged/state/set_aside.h"
 
 /* How long the free space figure is cached. */
 #define CACHE_MS 200
+
+/* Nodes on one filesystem would each spend the whole budget, and thus what is
+ * set aside. So while anything is, a smaller budget is not cached. */
+#define SHARED_BUDGET_MIN (UINT64_C(4) << 30)
+
+/* What is set aside needs this fraction more for headers and metadata. */
+#define OVERHEAD_DIVISOR 128u
+
+/* Other puts that are in flight can overdraw it, so its own puts may use this
+ * fraction of the reserve. That is half of what makes_room allows. */
+#define OVERDRAFT_DIVISOR 8u
+
+static uint64_t above(uint64_t bytes, uint64_t floor)
+{
+    return bytes > floor ? bytes - floor : 0;
+}
 
 int space_measure(struct space *space, struct space_usage *ret_figures)
 {
     struct statvfs fs;
     uint64_t kept = space->reserve - space->reserve / 4;
+    uint64_t aside = set_aside_total(space->aside);
     uint64_t free_bytes;
 
     if (fstatvfs(space->fd, &fs) < 0) {
@@ -25,8 +43,13 @@ int space_measure(struct space *space, struct space_usage *ret_figures)
     free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
     ret_figures->total = (uint64_t)fs.f_blocks * fs.f_frsize;
     ret_figures->available =
-        free_bytes > space->reserve ? free_bytes - space->reserve : 0;
-    ret_figures->headroom = free_bytes > kept ? free_bytes - kept : 0;
+        above(free_bytes, space->reserve + aside + aside / OVERHEAD_DIVISOR);
+    ret_figures->headroom = above(free_bytes, kept);
+    ret_figures->reserved =
+        aside > 0 ? above(free_bytes,
+                          space->reserve - space->reserve / OVERDRAFT_DIVISOR)
+                  : 0;
+    ret_figures->is_overdrawn = aside > above(free_bytes, space->reserve);
     return 0;
 }
 
@@ -51,6 +74,7 @@ int space_init(struct space *space, int fd, uint64_t reserve)
 
     space->fd = fd;
     space->reserve = reserve;
+    space->aside = NULL;
     (void)pthread_mutex_init(&space->lock, NULL);
     return refresh_locked(space, clock_mono_ms(), &headroom);
 }
@@ -67,7 +91,9 @@ int space_take(struct space *space, uint64_t size, bool makes_room)
     int rc = 0;
 
     LOCK_GUARD(&space->lock);
-    if (space->budget < size || now_ms - space->refreshed_ms > CACHE_MS) {
+    if (space->budget < size || now_ms - space->refreshed_ms > CACHE_MS ||
+        (space->aside != NULL && space->aside->total > 0 &&
+         space->budget < SHARED_BUDGET_MIN + space->aside->total)) {
         rc = refresh_locked(space, now_ms, &headroom);
     }
     if (rc == 0 && space->budget >= size) {

@@ -7,18 +7,23 @@
 
 #include "common/err.h"
 
+struct set_aside;
+
 struct space {
-    int fd;               /* borrowed: a directory of the filesystem */
-    uint64_t reserve;     /* bytes that are kept free of blocks */
-    pthread_mutex_t lock; /* guards what follows */
-    uint64_t budget;      /* bytes that may be used before the next query */
-    int64_t refreshed_ms; /* when the filesystem was last queried */
+    int fd;                  /* borrowed: a directory of the filesystem */
+    uint64_t reserve;        /* bytes that are kept free of blocks */
+    struct set_aside *aside; /* borrowed; may be set after space_init() */
+    pthread_mutex_t lock;    /* guards what follows */
+    uint64_t budget;         /* bytes that may be used before the next query */
+    int64_t refreshed_ms;    /* when the filesystem was last queried */
 };
 
 struct space_usage {
     uint64_t total;     /* bytes of the filesystem */
     uint64_t available; /* bytes that puts may still take */
     uint64_t headroom;  /* bytes still available to writes that free space */
+    uint64_t reserved;  /* bytes that puts for preallocated ranges may take */
+    bool is_overdrawn;  /* less is free than has been set aside */
 };
 
 /* `fd` must stay open. Call space_close() even after a failure.

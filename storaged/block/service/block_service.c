@@ -15,6 +15,8 @@
 #include "common/thread/lock_guard.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
+#include "proto/space.pb-c.h"
+#include "storaged/block/block_aside.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/background_gets.h"
@@ -134,6 +136,9 @@ static void put_block(struct block_service *service,
                 ? block_store_put_using_reserve(service->store, &key, &payload)
             : is_direct ? block_store_put_direct(service->store, &key, &payload)
                         : block_store_put(service->store, &key, &payload);
+    }
+    if (outcome.rc == -ENOSPC && message->is_reserved) {
+        outcome.rc = block_aside_put(service->store, &key, &payload);
     }
     gabion__put_block_reply__init(&reply);
     reply.error = block_outcome_error(service, request, &outcome);
@@ -402,6 +407,34 @@ static void serve_stats(struct rpc_request *request, void *context)
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
+static void serve_set_aside(struct rpc_request *request, void *context)
+{
+    struct block_service *service = context;
+    const Gabion__SetAsideRequest *message =
+        (const void *)rpc_request_message(request);
+    Gabion__SetAsideReply reply;
+    struct outcome outcome = { 0, { "" } };
+    struct block_aside_result result = { 0 };
+
+    gabion__set_aside_reply__init(&reply);
+    outcome.rc = message->owner < SHARDS_MAX && message->size <= SET_ASIDE_MAX
+                     ? block_service_check_cluster(service, message->cluster,
+                                                   &outcome.msg)
+                     : -EINVAL;
+    if (outcome.rc == 0) {
+        outcome.rc =
+            block_aside_set(service->store, message->owner,
+                            (struct set_aside_request){
+                                message->term, message->serial, message->size },
+                            &result);
+    }
+    reply.error = block_outcome_error(service, request, &outcome);
+    reply.detail = block_outcome_detail(&outcome);
+    reply.filesystem = result.filesystem;
+    reply.is_overdrawn = result.is_overdrawn;
+    rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
 /* --------------------------------------------------------------- handlers */
 
 static void count_load(struct block_service *service, bool is_background)
@@ -526,6 +559,13 @@ static void on_verify(struct rpc_request *request, void *context)
     struct block_service *service = context;
 
     (void)request_job_submit(service->admin, request, serve_verify, service);
+}
+
+static void on_set_aside(struct rpc_request *request, void *context)
+{
+    struct block_service *service = context;
+
+    (void)request_job_submit(service->stats, request, serve_set_aside, service);
 }
 
 static void on_stats(struct rpc_request *request, void *context)

@@ -86,6 +86,7 @@ struct meta_inode apply_inode_of_attr(const Gabion__Attr *attr)
         .size = attr->size,
         .allocated = attr->allocated,
         .unwritten = attr->unwritten,
+        .reserved = attr->reserved,
         .preallocated = { attr->preallocated_from, attr->preallocated_to,
                           attr->preallocated_has_gaps },
         .atime_ns = attr->atime_ns,

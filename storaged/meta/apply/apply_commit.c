@@ -340,7 +340,7 @@ static int preallocate(struct apply *apply,
         const Gabion__ByteRange *range = file->preallocated[i];
 
         rc = meta_prealloc_add(apply->db, inode, range->offset,
-                               range->offset + range->length);
+                               range->offset + range->length, file->reserves);
     }
     return rc;
 }

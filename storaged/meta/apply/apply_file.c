@@ -105,7 +105,8 @@ int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
         rc = op->how == ALLOCATE_PUNCH
                  ? meta_prealloc_remove(apply->db, &inode, op->offset,
                                         MIN(end, inode.size))
-                 : meta_prealloc_add(apply->db, &inode, op->offset, end);
+                 : meta_prealloc_add(apply->db, &inode, op->offset, end,
+                                     op->reserves);
     }
     if (rc != 0) {
         return rc;

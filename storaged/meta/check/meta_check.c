@@ -299,6 +299,13 @@ static const char *const prealloc_rules[] = {
     " OR length(preallocated) % 16 <> 0 OR NOT " META_IS_REGULAR("mode") ")",
 };
 
+/* The additional rules from FEATURE_LEVEL_DORMANCY on. */
+static const char *const reserved_rules[] = {
+    "SELECT printf('inode %d: %d reserved bytes, but %d unwritten ones', ino,"
+    " reserved, unwritten) FROM inode"
+    " WHERE reserved <= 0 OR reserved > coalesce(unwritten, 0)",
+};
+
 /* The additional rules from FEATURE_LEVEL_HOLDS on. */
 static const char *const hold_rules[] = {
     LIVE_RULE("(SELECT session, serial, length FROM extent UNION ALL"
@@ -497,6 +504,10 @@ static int run_rules(struct check *check)
     if (rc == 0 && level >= FEATURE_LEVEL_NARROW) {
         rc = run_list(check, prealloc_rules,
                       sizeof prealloc_rules / sizeof prealloc_rules[0]);
+    }
+    if (rc == 0 && level >= FEATURE_LEVEL_DORMANCY) {
+        rc = run_list(check, reserved_rules,
+                      sizeof reserved_rules / sizeof reserved_rules[0]);
     }
     return rc;
 }

@@ -40,16 +40,6 @@ static const char *const rules[] = {
     " WHERE i.ino IS NULL OR (d.ino IS NOT l.ino AND "
     META_SLOTS_SERVE("meta", "l.parent") " AND " IS_STILL("l.parent") ")",
 
-    "SELECT printf('directory %d: the usage from slot %d is off by %d bytes and"
-    " %d files', directory, slot, sum(bytes), sum(files)) FROM"
-    " (SELECT base >> 53 AS slot, directory, owner, bytes, files FROM usage"
-    " UNION ALL SELECT base >> 53, up, owner, -up_bytes, -up_files FROM usage"
-    " WHERE up <> 0"
-    " UNION ALL SELECT ino >> 53, iif(" IS_PLACED ", next_cookie, parent),"
-    " uid << 32 | gid, -min(allocated, size) - (n_xattrs >> 32), -1"
-    " FROM inode i WHERE nlink > 0 AND " IS_COUNTED ")"
-    " GROUP BY slot, directory, owner"
-    " HAVING sum(bytes) <> 0 OR sum(files) <> 0",
     "SELECT printf('directory %d: its total is off by %d bytes and %d files',"
     " directory, sum(bytes), sum(files)) FROM"
     " (SELECT directory, owner, up_bytes - bytes AS bytes,"
@@ -65,11 +55,30 @@ static const char *const rules[] = {
     "SELECT printf('directory %d: has a total, but does not exist', directory)"
     " FROM usage_in WHERE directory NOT IN (SELECT ino FROM inode)",
 };
+
+#define SHARES_RULE(reserved) \
+    "SELECT printf('directory %d: the usage from slot %d is off by %d bytes and" \
+    " %d files', directory, slot, sum(bytes), sum(files)) FROM" \
+    " (SELECT base >> 53 AS slot, directory, owner, bytes, files FROM usage" \
+    " UNION ALL SELECT base >> 53, up, owner, -up_bytes, -up_files FROM usage" \
+    " WHERE up <> 0" \
+    " UNION ALL SELECT ino >> 53, iif(" IS_PLACED ", next_cookie, parent)," \
+    " uid << 32 | gid, -min(allocated, size) - (n_xattrs >> 32)" reserved ", -1" \
+    " FROM inode i WHERE nlink > 0 AND " IS_COUNTED ")" \
+    " GROUP BY slot, directory, owner" \
+    " HAVING sum(bytes) <> 0 OR sum(files) <> 0"
 /* clang-format on */
 
 int meta_check_usage(sqlite3 *handle, struct meta_findings *findings)
 {
-    int rc = 0;
+    bool has_reserved =
+        sqlite3_table_column_metadata(handle, NULL, "inode", "reserved", NULL,
+                                      NULL, NULL, NULL, NULL) == SQLITE_OK;
+    int rc =
+        meta_check_rule(handle,
+                        has_reserved ? SHARES_RULE(" - coalesce(reserved, 0)")
+                                     : SHARES_RULE(""),
+                        findings);
 
     for (size_t i = 0; rc == 0 && i < sizeof rules / sizeof *rules; i++) {
         rc = meta_check_rule(handle, rules[i], findings);

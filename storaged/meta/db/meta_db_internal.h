@@ -9,7 +9,7 @@
  *   inode(ino, ...)        one row per inode, unlinked ones included; lease:
  *                          the session with an exclusive lease on a directory,
  *                          with a partial index of the leased inodes;
- *                          unwritten, preallocated: see meta_prealloc.h
+ *                          unwritten, preallocated, reserved: meta_prealloc.h
  *   dentry(parent, name)   names; an index by (parent, cookie) for readdir
  *   symlink(ino), xattr(ino, name), xattr_value(ino, name): see meta_xattr.h
  *   inode_extra(ino)       annotation, content version and draft state, from
@@ -398,7 +398,8 @@ struct meta_db {
     struct meta_feed feed;
     sqlite3_stmt *dated[META_STATEMENTS]; /* borrowed: see meta_schema_date() */
     struct meta_locks locks;
-    atomic_bool has_trash; /* the table `meta` has the key "trash" */
+    atomic_bool has_trash;         /* the table `meta` has the key "trash" */
+    atomic_bool has_reserved_news; /* see meta_prealloc_take_news() */
     struct meta_txn *txns; /* owned: all transactions, ascending by number */
     size_t n_txns;
     size_t txns_capacity;

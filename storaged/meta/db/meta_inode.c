@@ -88,6 +88,10 @@ void meta_inode_from_row(struct sqlite3_stmt *row,
         ret_inode->preallocated = meta_prealloc_span_of(
             value, (size_t)sqlite3_column_bytes(row, column));
     }
+    if (n > META_INODE_RESERVED_COLUMN) {
+        ret_inode->reserved =
+            meta_sql_u64(row, first + META_INODE_RESERVED_COLUMN);
+    }
 }
 
 /* Bind the first columns in their order and run. */
@@ -204,7 +208,8 @@ static struct usage_share usage_of(const struct meta_db *db,
         .directory = (int64_t)meta_inode_place(inode),
         .owner = usage_owner(inode->uid, inode->gid),
         .bytes =
-            (int64_t)MIN(inode->allocated, inode->size) + inode->xattr_usage,
+            (int64_t)(MIN(inode->allocated, inode->size) + inode->reserved) +
+            inode->xattr_usage,
         .files = 1,
         .changed = (int64_t)db->counters.applied + 1,
     };
@@ -321,10 +326,7 @@ static int write_row(struct meta_db *db, const struct meta_inode *inode)
     assert(rc != 0 || sqlite3_changes(db->writer.handle) == 1);
     return rc != 0 || inode->preallocated.to == 0
                ? rc
-               : meta_sql_change(
-                     &db->writer,
-                     "UPDATE inode SET unwritten = ?2 WHERE ino = ?1",
-                     SQL_VALUES(inode->ino, inode->unwritten));
+               : meta_prealloc_write_counts(db, inode);
 }
 
 /* The change log of a move records each write, and must be the same on replicas
@@ -486,6 +488,7 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     /* Extents in cuts still count, also beyond the size (meta_cut.h). */
     attr->allocated = MIN(inode->allocated, inode->size);
     attr->unwritten = inode->unwritten;
+    attr->reserved = inode->reserved;
     attr->preallocated_from = inode->preallocated.from;
     attr->preallocated_to = inode->preallocated.to;
     attr->preallocated_has_gaps = inode->preallocated.has_gaps;

@@ -30,6 +30,7 @@ struct sqlite3_stmt;
 /* From FEATURE_LEVEL_NARROW on, those of meta_prealloc.h are the last. */
 #define META_INODE_UNWRITTEN_COLUMN    (META_INODE_BIRTH_COLUMN + 1)
 #define META_INODE_PREALLOCATED_COLUMN (META_INODE_BIRTH_COLUMN + 2)
+#define META_INODE_RESERVED_COLUMN     (META_INODE_BIRTH_COLUMN + 3) /* level 7 */
 
 /* From the first preallocated byte of a file to the end of the last. */
 struct meta_prealloc_span {
@@ -95,7 +96,8 @@ struct meta_inode {
     };
     uint64_t size;      /* bytes; directories: entries */
     uint64_t allocated; /* bytes covered by extents */
-    uint64_t unwritten; /* see meta_prealloc.h */
+    uint64_t unwritten; /* see meta_prealloc.h, also for the next two */
+    uint64_t reserved;
     struct meta_prealloc_span preallocated;
     int64_t atime_ns;
     int64_t mtime_ns;

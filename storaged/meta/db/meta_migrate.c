@@ -117,6 +117,9 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "CREATE TABLE journal_file(client INTEGER, id INTEGER, last INTEGER,"
         " ino INTEGER, PRIMARY KEY (client, id, last, ino)) WITHOUT ROWID;"
         "CREATE TABLE journal_lost(client INTEGER PRIMARY KEY, writer);"
+        /* No existing file has a reservation, so this needs no space now. */
+        "ALTER TABLE inode ADD COLUMN reserved;"
+        "CREATE INDEX inode_reserved ON inode(reserved) WHERE reserved > 0;"
         "UPDATE meta SET value = 16 WHERE key = 'format';",
 };
 

@@ -63,7 +63,7 @@ static int decode_all(const void *value, size_t size, struct ranges *ret_ranges)
     return 0;
 }
 
-static int load(struct meta_db *db,
+static int load(struct meta_sql *sql,
                 const struct meta_inode *inode,
                 struct ranges *ret_ranges)
 {
@@ -76,8 +76,7 @@ static int load(struct meta_db *db,
     if (!span->has_gaps) {
         return 0;
     }
-    rc = meta_sql_query(&db->writer,
-                        "SELECT preallocated FROM inode WHERE ino = ?1",
+    rc = meta_sql_query(sql, "SELECT preallocated FROM inode WHERE ino = ?1",
                         SQL_VALUES(inode->ino), &row);
     SQL_FOR_ROWS (row, &rc) {
         const void *value = sqlite3_column_blob(row, 0);
@@ -86,6 +85,57 @@ static int load(struct meta_db *db,
             decode_all(value, (size_t)sqlite3_column_bytes(row, 0), ret_ranges);
     }
     return rc;
+}
+
+int meta_prealloc_list(struct meta_sql *sql,
+                       const struct meta_inode *inode,
+                       uint64_t ret_bounds[2 * META_PREALLOC_RANGES_MAX],
+                       size_t *ret_n_bounds)
+{
+    struct ranges ranges;
+    int rc = load(sql, inode, &ranges);
+
+    *ret_n_bounds = 0;
+    for (size_t i = 0; rc == 0 && i < ranges.n; i++) {
+        ret_bounds[(*ret_n_bounds)++] = ranges.items[i].from;
+        ret_bounds[(*ret_n_bounds)++] = ranges.items[i].to;
+    }
+    return rc;
+}
+
+static bool has_reservations(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_DORMANCY;
+}
+
+static int write_reserved(struct meta_db *db, const struct meta_inode *inode)
+{
+    if (inode->reserved > inode->unwritten) {
+        return -EBADMSG; /* P4 */
+    }
+    db->has_reserved_news = true;
+    return has_reservations(db)
+               ? meta_sql_change(
+                     &db->writer,
+                     "UPDATE inode SET reserved = nullif(?2, 0) WHERE ino = ?1",
+                     SQL_VALUES(inode->ino, inode->reserved))
+               : 0;
+}
+
+bool meta_prealloc_take_news(struct meta_db *db)
+{
+    return db->has_reserved_news &&
+           atomic_exchange(&db->has_reserved_news, false);
+}
+
+int meta_prealloc_write_counts(struct meta_db *db,
+                               const struct meta_inode *inode)
+{
+    int rc = meta_sql_change(&db->writer,
+                             "UPDATE inode SET unwritten = ?2 WHERE ino = ?1",
+                             SQL_VALUES(inode->ino, inode->unwritten));
+
+    return rc != 0 ? rc : write_reserved(db, inode);
 }
 
 /* The ranges are left in the byte order of the column. */
@@ -110,7 +160,8 @@ static int store(struct meta_db *db,
     }
     inode->preallocated = meta_prealloc_span_of(ranges->items, size);
     meta_sql_bind_bytes(update, 3, ranges->items, size);
-    return meta_sql_run(update);
+    rc = meta_sql_run(update);
+    return rc != 0 ? rc : write_reserved(db, inode);
 }
 
 /* --------------------------------------------------------------- counting */
@@ -285,11 +336,46 @@ static int drop_if_written(struct meta_db *db, struct meta_inode *inode)
                : store(db, inode, &(struct ranges){ .n = 0 });
 }
 
+static void reserve(struct meta_inode *inode, uint64_t size)
+{
+    inode->reserved = MIN(inode->reserved + size, META_RESERVED_MAX);
+}
+
+/* These bytes have been written or freed. */
+static void use_up(struct meta_inode *inode, uint64_t size)
+{
+    inode->unwritten -= size;
+    inode->reserved -= MIN(inode->reserved, size);
+}
+
+/* As join(), and reserve the holes of the range. Those that were preallocated
+ * before count as reserved as far as the file's reservation goes. */
+static int join_reserved(struct meta_db *db,
+                         struct meta_inode *inode,
+                         struct ranges *ranges,
+                         struct range range)
+{
+    uint64_t unwritten = inode->unwritten;
+    struct count old = { .all = 0 };
+    int rc = inode->reserved < unwritten
+                 ? count_within(db, inode, ranges, range, &old)
+                 : 0;
+
+    if (rc == 0) {
+        rc = join(db, inode, ranges, range);
+    }
+    reserve(inode, inode->unwritten - unwritten + old.unwritten -
+                       MIN(old.unwritten, inode->reserved));
+    return rc;
+}
+
 int meta_prealloc_add(struct meta_db *db,
                       struct meta_inode *inode,
                       uint64_t from,
-                      uint64_t to)
+                      uint64_t to,
+                      bool reserves)
 {
+    const struct range range = { from, to };
     struct ranges ranges;
     int rc;
 
@@ -297,9 +383,11 @@ int meta_prealloc_add(struct meta_db *db,
     if (from == to || meta_db_feature_level(db) < FEATURE_LEVEL_NARROW) {
         return 0;
     }
-    rc = load(db, inode, &ranges);
+    rc = load(&db->writer, inode, &ranges);
     if (rc == 0) {
-        rc = join(db, inode, &ranges, (struct range){ from, to });
+        rc = reserves && has_reservations(db)
+                 ? join_reserved(db, inode, &ranges, range)
+                 : join(db, inode, &ranges, range);
     }
     if (rc == 0) {
         rc = finish(db, inode, &ranges);
@@ -340,7 +428,7 @@ int meta_prealloc_remove(struct meta_db *db,
     if (!touches(inode, from, to)) {
         return 0;
     }
-    rc = load(db, inode, &ranges);
+    rc = load(&db->writer, inode, &ranges);
     if (rc == 0 &&
         (inode->preallocated.from < from || to < inode->preallocated.to)) {
         rc = count_within(db, inode, &ranges, range, &count);
@@ -348,7 +436,7 @@ int meta_prealloc_remove(struct meta_db *db,
     if (rc != 0 || count.unwritten > inode->unwritten) {
         return rc != 0 ? rc : -EBADMSG;
     }
-    inode->unwritten -= count.unwritten;
+    use_up(inode, count.unwritten);
     subtract(&ranges, range);
     return finish(db, inode, &ranges);
 }
@@ -365,12 +453,15 @@ int meta_prealloc_note_trim(struct meta_db *db,
     if (!touches(inode, from, to)) {
         return 0;
     }
-    rc = load(db, inode, &ranges);
+    rc = load(&db->writer, inode, &ranges);
     if (rc == 0) {
         rc = count_within(db, inode, &ranges, (struct range){ from, to },
                           &count);
     }
     inode->unwritten += count.all - count.unwritten;
+    if (has_reservations(db)) {
+        reserve(inode, count.all - count.unwritten);
+    }
     return rc;
 }
 
@@ -386,7 +477,7 @@ int meta_prealloc_note_extent(struct meta_db *db,
     if (!touches(inode, from, to)) {
         return 0;
     }
-    rc = load(db, inode, &ranges);
+    rc = load(&db->writer, inode, &ranges);
     for (size_t i = 0; rc == 0 && i < ranges.n; i++) {
         const struct range part =
             overlap(ranges.items[i], (struct range){ from, to });
@@ -396,6 +487,6 @@ int meta_prealloc_note_extent(struct meta_db *db,
     if (rc != 0 || size > inode->unwritten) {
         return rc != 0 ? rc : -EBADMSG;
     }
-    inode->unwritten -= size;
+    use_up(inode, size);
     return drop_if_written(db, inode);
 }

@@ -29,6 +29,7 @@ storaged_sources += files(
   'rate_meter.c',
   'reaper.c',
   'replica_compare.c',
+  'reservations.c',
   'retention_expiry.c',
   'rewrite_plan.c',
   'rewriter.c',

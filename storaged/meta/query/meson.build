@@ -1,5 +1,6 @@
 storaged_sources += files(
   'meta_read.c',
+  'meta_read_accounts.c',
   'meta_read_census.c',
   'meta_read_cut.c',
   'meta_read_file_lock.c',

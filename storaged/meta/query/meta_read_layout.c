@@ -10,6 +10,7 @@
 #include "proto/wire.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/db/meta_prealloc.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_cut.h"
 #include "storaged/meta/query/meta_read_inline.h"
@@ -201,6 +202,18 @@ static int add_extents(struct meta_reader *reader,
     return rc != 0 ? rc : add_between_cuts(reader, &page);
 }
 
+static int add_preallocated(struct meta_reader *reader,
+                            const struct meta_inode *inode,
+                            Gabion__GetLayoutReply *reply)
+{
+    reply->preallocated =
+        calloc(META_PREALLOC_RANGES_MAX, 2 * sizeof *reply->preallocated);
+    return reply->preallocated != NULL
+               ? meta_prealloc_list(&reader->sql, inode, reply->preallocated,
+                                    &reply->n_preallocated)
+               : -ENOMEM;
+}
+
 int meta_reader_layout(struct meta_reader *reader,
                        const Gabion__GetLayoutRequest *request,
                        const struct meta_inode *inode,
@@ -209,6 +222,9 @@ int meta_reader_layout(struct meta_reader *reader,
     struct meta_object_tally objects = { 0 };
     int rc = meta_reader_attr(reader, &reply->attr, inode);
 
+    if (rc == 0 && request->lists_preallocated) {
+        rc = add_preallocated(reader, inode, reply);
+    }
     if (rc != 0) {
         return rc;
     }

@@ -187,6 +187,14 @@ static void serve_make_room(struct meta_service *service,
     }
 }
 
+static void serve_reserve(struct meta_service *service, struct rpc_request *rpc)
+{
+    if (!serves(service) ||
+        shard_job_enqueue(service->reservations, rpc) != 0) {
+        reply_not_leader(service, rpc);
+    }
+}
+
 static void serve_mounts(struct meta_service *service, struct rpc_request *rpc)
 {
     if (serves(service)) {

@@ -17,6 +17,7 @@
 #include "proto/wire.h"
 #include "storaged/access/visibility.h"
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_accounts.h"
 #include "storaged/meta/query/meta_read_census.h"
 #include "storaged/meta/query/meta_read_find.h"
 #include "storaged/meta/query/meta_read_names.h"

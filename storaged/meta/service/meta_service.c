@@ -12,6 +12,7 @@
 #include "common/op_flags.h"
 #include "storaged/meta/jobs/dormancy.h"
 #include "storaged/meta/jobs/object_copier.h"
+#include "storaged/meta/jobs/reservations.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/service/meta_moves.h"
 #include "storaged/meta/service/meta_service_impl.h"
@@ -81,6 +82,7 @@ static void after_move_slots(struct meta_service *service, const Gabion__Op *op)
     coding_search_restart(service->codings);
     if (serves(service)) {
         feed_service_wake(service->feed);
+        worker_wake(&service->reservations->worker);
         meta_moves_applied(service->shard, service->sessions,
                            service->lease_service, op->move_slots);
     }
@@ -115,6 +117,7 @@ static void applied(void *context, const Gabion__Batch *batch)
     lease_service_applied(service->lease_service, batch);
     usage_service_wake(service->usage, batch);
     feed_service_applied(service->feed);
+    reservations_applied(service->reservations);
     for (size_t i = 0; i < batch->n_op; i++) {
         after_cb after = after_of(batch->op[i]);
 
@@ -228,6 +231,7 @@ static void begin_step(struct pool_task *task)
     rewriter_wake(service->rewriter);
     cleaner_wake(service->cleaner);
     coding_search_restart(service->codings);
+    worker_wake(&service->reservations->worker);
 }
 
 /* shard_config.led: on the apply thread. */
@@ -319,6 +323,7 @@ static int jobs_new(struct meta_service *service,
                         service->garbage);
     }
     service->codings = shard_job_new(jobs, &coding_search_job);
+    service->reservations = shard_job_new(jobs, &reservations_job);
     service->checker = shard_job_new(jobs, &checker_job);
     service->usage = shard_job_new(jobs, &usage_service_job);
     service->feed = shard_job_new(jobs, &feed_service_job);

@@ -42,6 +42,7 @@ struct meta_service {
     struct shard_jobs jobs; /* owns the jobs below */
     struct shard_job *reaper;
     struct shard_job *dormancy;
+    struct shard_job *reservations;
     struct garbage *garbage;
     struct healer *healer;
     struct rewriter *rewriter;

@@ -165,7 +165,7 @@ static size_t n_counted(const Gabion__SlotRow *row)
 }
 
 /* Whether it is the row of an inode at one of the feature levels from 3 on.
- * Level 5 adds `birth`, and level 6 the preallocated ranges. */
+ * Level 5 adds `birth`, 6 the preallocated ranges, and 7 `reserved`. */
 static bool is_inode_row(const Gabion__SlotRow *row)
 {
     size_t n = row->is_removal ? 0 : strlen(row->types);
@@ -175,7 +175,8 @@ static bool is_inode_row(const Gabion__SlotRow *row)
     }
     return row->table == SLOT_TABLE_INODE &&
            (n == META_INODE_BIRTH_COLUMN || n == META_INODE_UNWRITTEN_COLUMN ||
-            n == META_INODE_PREALLOCATED_COLUMN + 1);
+            n == META_INODE_RESERVED_COLUMN ||
+            n == META_INODE_RESERVED_COLUMN + 1);
 }
 
 /* Whether the row lacks the columns that a feature level has added: `born` and

@@ -1,5 +1,6 @@
 #!/bin/bash
-# fallocate fails if the holes of its range would not fit, and only then.
+# fallocate fails if the holes of its range would not fit, and only then. Other writers
+# cannot take what it has granted.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=3 N_SHARDS=1
@@ -14,6 +15,11 @@ is_refused() {
     ! fallocate "$@" 2>/dev/null
 }
 
+# has_available MIB: at least
+has_available() {
+    [ "$(df --output=avail -B1M "$mnt" | tail -1)" -ge "$1" ]
+}
+
 echo "nodes on one filesystem become full together"
 up_and_mount
 expect_error "No space left" fallocate -l $(($(df --output=avail -B1 "$mnt" | tail -1) * 7 / 5)) "$mnt/file"
@@ -24,7 +30,7 @@ for id in $(node_ids); do
     mount -t tmpfs -o size=128m gabion-test "$work/cluster/node$id/data"
 done
 up_and_mount
-touch "$mnt/file" "$mnt/single"
+touch "$mnt"/{file,single,log}
 for mode in "" --keep-size --zero-range; do
     expect_error "No space left" fallocate $mode -l 70M "$mnt/file"
 done
@@ -34,16 +40,40 @@ fallocate --punch-hole -l 1G "$mnt/file"
 echo "the policy of the file counts"
 setfattr -n gabion.policy -v copies:1 "$mnt/single"
 fallocate -l 70M "$mnt/single"
+expect_error "No space left" fallocate -l 30M "$mnt/file"
+truncate -s 0 "$mnt/single"
+wait_until 90 has_available 40 || fail "a truncation frees nothing: $(gabion df)"
+
+echo "another mount fills the cluster, but not the granted ranges"
+mkdir "$work/m2"
+cluster mount "$work/m2" >/dev/null
+head -c 10M /dev/urandom >"$work/data"
+fallocate -l 10M "$mnt/granted"
+fallocate --keep-size -l 10M "$mnt/log"
+! dd if=/dev/urandom of="$work/m2/filler" bs=1M count=70 conv=fsync status=none 2>/dev/null || fail "70 MiB fit"
+await_status "s['writes']['data'] == 'fail'"
+[[ $(gabion status) == *"truncate preallocated files"* ]] || fail "wrong advice: $(gabion status)"
+dd if="$work/data" of="$work/m2/granted" bs=64K conv=notrunc,fsync status=none
+dd if="$work/data" of="$mnt/log" bs=1M oflag=append,sync conv=notrunc status=none
+cmp "$work/data" "$mnt/granted"
+cmp "$work/data" "$work/m2/log"
+check_metadata
+rm "$work"/m2/{filler,granted,log}
+cluster umount "$work/m2"
+wait_until 120 has_available 35 || fail "the space does not return: $(gabion df)"
 
 echo "one full node stops neither writes nor fallocate"
 fill 1
 expect_error "No space left" fallocate -l 70M "$mnt/file"
 fallocate -l 20M "$mnt/file"
-dd if=/dev/urandom of="$mnt/file" bs=1M count=2 conv=fsync status=none
+dd if=/dev/urandom of="$mnt/file" bs=1M count=2 conv=fsync,notrunc status=none
 
-echo "only holes need room"
+echo "only holes that are not reserved need room"
+gabion snapshot create / first >/dev/null
 fill 2
-wait_until 90 is_refused -l 10M "$mnt/file" || fail "a range fits into a full cluster"
-fallocate -l 2M "$mnt/file"
+wait_until 90 is_refused -o 20M -l 10M "$mnt/file" || fail "a range fits into a full cluster"
+fallocate -l 20M "$mnt/file"
+said=$(gabion status) || true
+[[ $said == *"cannot be stored"* && $said != *"delete files"* ]] || fail "a snapshot keeps the files: $said"
 rm "$work"/cluster/node*/data/ballast
-wait_until 90 fallocate -l 10M "$mnt/file" || fail "free space is not noticed"
+wait_until 90 fallocate -o 20M -l 10M "$mnt/file" || fail "free space is not noticed"

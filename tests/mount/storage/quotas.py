@@ -72,6 +72,25 @@ def check_bytes():
     assert fill("bytes/again") == MIB
 
 
+def check_reservation():
+    """Half of the quota is preallocated, in two ranges."""
+    quarter = MIB // 4
+    file = os.open("reserved/file", os.O_RDWR | os.O_CREAT)
+    os.posix_fallocate(file, 0, quarter)
+    os.posix_fallocate(file, 2 * quarter, quarter)
+    assert fill("reserved/rest") == MIB // 2
+    os.posix_fallocate(file, 0, quarter)
+    refused(os.pwrite, file, b"gap", quarter)
+    os.pwrite(file, bytes(quarter), 0)
+    os.fsync(file)
+    refused(os.pwrite, file, b"end", 3 * quarter)
+    os.pwrite(file, bytes(quarter // 2), 2 * quarter)
+    os.fsync(file)
+    os.truncate(file, 2 * quarter)
+    os.close(file)
+    assert fill("reserved/freed") == quarter
+
+
 def check_mapping():
     """Only the pages that are holes need room."""
     page = mmap.PAGESIZE
@@ -197,6 +216,7 @@ elif sys.argv[1] == "nameless":
 else:
     os.chdir(sys.argv[2])
     check_bytes()
+    check_reservation()
     check_mapping()
     check_files()
     check_owners()

@@ -28,7 +28,7 @@ expect_s3() {
 up_and_mount
 wait_healthy "at the start"
 eval "$(cluster s3)"
-mkdir "$mnt"/{bytes,mapped,copies,files,race,tenants,gone,links,nameless,xattrs}
+mkdir "$mnt"/{bytes,mapped,copies,files,race,tenants,gone,links,nameless,reserved,xattrs}
 expect_s3 "200 OK" PUT /bucket
 add_client ann --path /tenants/ann --squash root >/dev/null
 
@@ -38,7 +38,7 @@ gabion quota set /files --bytes 1G >/dev/null
 shows 'r["quotas"][0]["bytes_limit"] == 1 << 30' quota set /files --files 10 || fail "the other limit has changed"
 shows 'r["quotas"][0]["files_limit"] == 1500000' quota set /gone --files 1.5M || fail "M is not a million"
 for quota in "--user 4001 --bytes 1M" "--group 4002 --files 2" "/race --bytes $race_limit" \
-    "/mapped --bytes 1M" "/copies --bytes 1M --files 1" \
+    "/mapped --bytes 1M" "/copies --bytes 1M --files 1" "/reserved --bytes 1M" \
     "/links --bytes 1M" "/nameless --bytes 1M" "/xattrs --bytes 100K" \
     "--user 65534 --files 1" "/tenants --bytes 1M" "/buckets/bucket --bytes 1M"; do
     # shellcheck disable=SC2086 # several arguments
@@ -53,6 +53,8 @@ expect_error "has no quota" gabion quota remove /
 
 echo "system calls"
 python3 "$here/quotas.py" calls "$mnt"
+gabion quota remove /reserved >/dev/null
+rm -r "$mnt/reserved"
 
 echo "df shows the caller's quota if it is the tightest"
 # df_as USER GROUP DIRECTORY FIELD

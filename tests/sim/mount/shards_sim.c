@@ -493,6 +493,11 @@ int shards_sim_serve(const struct meta_call *call, ProtobufCMessage **ret_reply)
     if (call->method == &rpc_meta_pack_file) {
         return -EBUSY; /* the shards run no jobs */
     }
+    if (call->method == &rpc_meta_reserve) { /* an empty reply grants it */
+        *ret_reply =
+            protobuf_c_message_unpack(call->method->reply_type, NULL, 0, NULL);
+        return *ret_reply != NULL ? 0 : -ENOMEM;
+    }
     if (call->method == &rpc_meta_heartbeat) {
         return beat(call->shard, request, ret_reply);
     }

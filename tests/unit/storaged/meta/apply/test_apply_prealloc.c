@@ -1,5 +1,4 @@
-/* Preallocated ranges, and the ctime that a commit leaves, at feature level 6
- * and below. */
+/* Preallocated ranges, reservations, and the ctime that a commit leaves. */
 #include <string.h>
 #include <sys/param.h>
 
@@ -225,6 +224,65 @@ START_TEST(the_attributes_of_another_shard_keep_the_ranges)
 }
 END_TEST
 
+/* Preallocate as a current mount does. Returns the file's reservation. */
+static uint64_t reserve(uint64_t from, uint64_t to)
+{
+    Gabion__Allocate body = GABION__ALLOCATE__INIT;
+
+    body.ino = ino;
+    body.offset = from;
+    body.length = to - from;
+    body.how = ALLOCATE_EXTEND;
+    body.reserves = true;
+    ck_assert_int_eq(
+        meta_fixture_run(&f, GABION__OP__BODY_ALLOCATE, &body)->error, 0);
+    return meta_fixture_attr(&f, ino).reserved;
+}
+
+START_TEST(a_reservation_lasts_until_it_is_written_or_freed)
+{
+    open_file(FEATURE_LEVEL_DORMANCY);
+    ck_assert_uint_eq(reserve(0, 100), 100);
+    ck_assert_uint_eq(reserve(50, 150), 150);
+    ck_assert_int_eq(meta_fixture_write(&f, ino, 0, 30), 0);
+    ck_assert_int_eq(meta_fixture_write(&f, ino, 10, 30), 0);
+    meta_fixture_reopen(&f);
+    ck_assert_uint_eq(meta_fixture_attr(&f, ino).reserved, 110);
+    allocate(30, 60, ALLOCATE_PUNCH);
+    ck_assert_uint_eq(meta_fixture_attr(&f, ino).reserved, 90);
+    ck_assert_int_eq(meta_fixture_set_size(&f, ino, 70), 0);
+    ck_assert_uint_eq(meta_fixture_attr(&f, ino).reserved, 10);
+    meta_fixture_check_and_close(&f);
+}
+END_TEST
+
+START_TEST(older_levels_and_mounts_reserve_nothing)
+{
+    open_file(FEATURE_LEVEL_NARROW);
+    ck_assert_uint_eq(reserve(0, 1000), 0);
+    meta_fixture_migrate(&f, FEATURE_LEVEL_DORMANCY);
+    allocate(1000, 2000, ALLOCATE_EXTEND);
+    ck_assert_int_eq(meta_fixture_write(&f, ino, 500, 10), 0);
+    ck_assert_int_eq(meta_fixture_write(&f, ino, 500, 10), 0);
+    ck_assert_uint_eq(meta_fixture_attr(&f, ino).reserved, 0);
+    ck_assert_uint_eq(reserve(0, 100), 100);
+    ck_assert_uint_eq(reserve(0, 100), 100);
+    ck_assert_uint_eq(space(), 2000);
+    meta_fixture_check_and_close(&f);
+}
+END_TEST
+
+START_TEST(joined_gaps_are_not_reserved)
+{
+    open_file(FEATURE_LEVEL_DORMANCY);
+    for (uint64_t i = 0; i < META_PREALLOC_RANGES_MAX + 10; i++) {
+        ck_assert_uint_eq(reserve(i << 30, (i << 30) + 1), i + 1);
+    }
+    ck_assert_uint_gt(space(), 1u << 30);
+    meta_fixture_check_and_close(&f);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("apply_prealloc");
@@ -237,6 +295,9 @@ int main(void)
     tcase_add_loop_test(all, the_list_is_bounded_and_loses_no_range, 0, 2);
     tcase_add_test(all, a_late_commit_can_write_to_a_half_freed_file);
     tcase_add_test(all, level_5_preallocates_nothing);
+    tcase_add_test(all, a_reservation_lasts_until_it_is_written_or_freed);
+    tcase_add_test(all, older_levels_and_mounts_reserve_nothing);
+    tcase_add_test(all, joined_gaps_are_not_reserved);
     tcase_add_loop_test(
         all, a_commit_keeps_only_a_ctime_that_was_shown_with_its_data, 0,
         sizeof overtaken / sizeof overtaken[0]);

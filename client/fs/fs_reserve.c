@@ -1,0 +1,166 @@
+#include "client/fs/fs_reserve.h"
+
+#include <sys/param.h>
+
+#include "common/feature.h"
+#include "common/thread/backoff.h"
+#include "proto/stubs.pb-c.h"
+
+#include "client/file/file_reserved.h"
+#include "client/inode/file_meta.h"
+
+/* The nodes learn within this time that a commit has reduced a reservation. */
+#define RELEASE_MS 500
+
+/* A call waits at most this often for that. */
+#define WAITS_MAX 8u
+
+static bool has_reservations(struct fs_file *handle)
+{
+    struct client *client = handle->client;
+    uint32_t shard =
+        meta_client_shard(client->meta, inode_number(handle->inode));
+
+    return session_feature_level(client->session, shard) >=
+           FEATURE_LEVEL_DORMANCY;
+}
+
+static int fetch_ranges(struct fs_file *handle)
+{
+    struct client *client = handle->client;
+    uint64_t ino = inode_number(handle->inode);
+    Gabion__GetLayoutReply *reply;
+    int rc =
+        CALL_GET_LAYOUT(meta_to_inode(client->meta, ino), &reply, .ino = ino,
+                        .offset = INT64_MAX, .limit = 1,
+                        .reads_compressed = true, .lists_preallocated = true);
+
+    if (rc != 0) {
+        return fs_stale_if_missing(rc);
+    }
+    rc = -EPROTO;
+    if (reply->attr != NULL) {
+        const struct file_attr attr = fs_data_attr(reply->attr);
+
+        rc = file_set_ranges(handle->file, &attr, reply->preallocated,
+                             reply->n_preallocated);
+    }
+    gabion__get_layout_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+int fs_count_reserved(struct fs_file *handle,
+                      uint64_t offset,
+                      uint64_t length,
+                      uint64_t *ret_size)
+{
+    int rc = file_count_reserved(handle->file, offset, length, ret_size);
+
+    if (rc == -ERR_NEEDS_SHARD) {
+        rc = fetch_ranges(handle);
+        if (rc == 0) {
+            rc = file_count_reserved(handle->file, offset, length, ret_size);
+        }
+    }
+    if (*ret_size > 0 && !has_reservations(handle)) {
+        *ret_size = 0;
+    }
+    return rc == -ERR_NEEDS_SHARD ? 0 : rc; /* the ranges have changed again */
+}
+
+/* The holes in the range that are not reserved. */
+static int count_needed(struct fs_file *handle,
+                        uint64_t offset,
+                        uint64_t length,
+                        uint64_t *ret_size)
+{
+    uint64_t reserved = 0;
+    Gabion__Attr attr;
+    int rc = fs_stale_if_missing(
+        fs_attr_pending(handle->client, inode_number(handle->inode), &attr));
+
+    *ret_size = length;
+    if (rc == 0 && offset < attr.size) {
+        rc = file_count_holes(handle->file, offset, length, ret_size);
+    }
+    if (rc == 0) {
+        rc = fs_count_reserved(handle, offset, length, &reserved);
+    }
+    *ret_size -= MIN(*ret_size, reserved);
+    return rc;
+}
+
+/* Data that fills a reservation takes its space twice until it is committed. So
+ * commit it, and wait while the room grows. Errors: -ENOSPC, -EINTR */
+static int await_room(struct client *client,
+                      uint32_t policy,
+                      uint64_t size,
+                      uint64_t room)
+{
+    struct backoff backoff = backoff_until(INT64_MAX, RELEASE_MS);
+    uint64_t before = 0;
+
+    /* Each file reports its own error. */
+    if (file_store_commit(client->files, UINT32_MAX) == -EINTR) {
+        return -EINTR;
+    }
+    for (unsigned i = 0;
+         i < WAITS_MAX && room < size && (i == 0 || room > before); i++) {
+        if (backoff_wait(&backoff) != 0 ||
+            meta_client_is_interrupted(client->meta)) {
+            return -EINTR;
+        }
+        before = room;
+        room = statfs_cache_room(&client->statfs, policy, size);
+    }
+    return size <= room ? 0 : -ENOSPC;
+}
+
+static int claim(struct fs_file *handle, uint32_t policy, uint64_t size)
+{
+    struct client *client = handle->client;
+    uint64_t ino = inode_number(handle->inode);
+
+    return CALL_RESERVE(meta_to_inode(client->meta, ino), NULL,
+                        .session = session_number(client->session), .ino = ino,
+                        .size = size, .policy = policy);
+}
+
+int fs_reserve_begin(struct fs_file *handle,
+                     uint64_t offset,
+                     uint64_t length,
+                     struct fs_reservation *reservation)
+{
+    struct client *client = handle->client;
+    uint32_t policy = fs_last_known_policy(client, inode_number(handle->inode));
+    uint64_t room;
+    int rc = fs_charge_write(handle, offset, length, UINT64_MAX,
+                             &reservation->charge);
+
+    if (rc != 0) {
+        return rc;
+    }
+    room = statfs_cache_room(&client->statfs, policy, length);
+    if (statfs_cache_may_defer(&client->statfs, length, room)) {
+        return 0;
+    }
+    rc = count_needed(handle, offset, length, &length);
+    if (rc != 0 || length == 0 || !has_reservations(handle)) {
+        return rc == 0 && length > room ? -ENOSPC : rc;
+    }
+    rc = length > room ? await_room(client, policy, length, room) : 0;
+    if (rc == 0) {
+        rc = claim(handle, policy, length);
+        reservation->is_claimed = rc == 0;
+    }
+    return rc == -EAGAIN ? 0 : rc; /* the shard has too many claims */
+}
+
+/* If the preallocation cannot be committed now, its claim is left to expire. */
+void fs_reserve_end(struct fs_file *handle, struct fs_reservation *reservation)
+{
+    if (reservation->is_claimed && file_flush_keep_errors(handle->file) == 0) {
+        (void)claim(handle, 0, 0);
+    }
+    quota_charge_end(&reservation->charge);
+}

@@ -1,0 +1,31 @@
+/* Reserves space for fallocate(2) (docs/design/usage.md).
+ *
+ *     fs_reserve_begin() ─► the preallocation ─► fs_reserve_end()
+ *
+ * Calls may block, and fail with the errors of meta_client.h. */
+#pragma once
+
+#include "client/fs/fs_impl.h"
+#include "client/quota/quotas.h"
+
+/* Initialize with zeros. */
+struct fs_reservation {
+    struct quota_charge charge;
+    bool is_claimed; /* at the file's shard */
+};
+
+/* As file_count_reserved(). The result is 0 below FEATURE_LEVEL_DORMANCY. */
+MUST_CHECK int fs_count_reserved(struct fs_file *handle,
+                                 uint64_t offset,
+                                 uint64_t length,
+                                 uint64_t *ret_size);
+
+/* Find room for the holes in a range that are not reserved yet.
+ * Additional errors: -ENOSPC, -EDQUOT */
+MUST_CHECK int fs_reserve_begin(struct fs_file *handle,
+                                uint64_t offset,
+                                uint64_t length,
+                                struct fs_reservation *reservation);
+
+/* Call for any reservation, whether or not it has begun or was made. */
+void fs_reserve_end(struct fs_file *handle, struct fs_reservation *reservation);

@@ -1,0 +1,262 @@
+#include "cluster/health/space_accounts.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "cluster/calls/routes.h"
+#include "common/array.h"
+#include "common/clock.h"
+#include "common/feature.h"
+#include "common/sorted.h"
+
+#define CALL_MS 3000
+
+/* What the shards have reported. */
+struct survey {
+    uint64_t plain[ACCOUNTS];
+    uint64_t compressed[ACCOUNTS]; /* as if they were not */
+    struct shared {
+        Gabion__ObjectUse *use; /* owned */
+    } * shared;                 /* owned */
+    size_t n_shared;
+    size_t capacity;
+    bool is_partial;
+};
+
+/* The owner comes first, because it knows which blocks are missing. */
+DEFINE_ORDER(by_object,
+             struct shared,
+             entry,
+             entry->use->session,
+             entry->use->serial,
+             entry->use->is_borrowed);
+DEFINE_ORDER(by_start, struct object_span, span, span->from);
+
+/* ------------------------------------------------------------------- shards */
+
+/* Errors: -ENOMEM */
+static int take_page(struct survey *survey, Gabion__ReadAccountsReply *reply)
+{
+    if (reply->n_shared > 0 &&
+        ARRAY_RESERVE(&survey->shared, &survey->capacity,
+                      survey->n_shared + reply->n_shared) != 0) {
+        return -ENOMEM;
+    }
+    while (reply->n_shared > 0) {
+        survey->shared[survey->n_shared++].use =
+            reply->shared[--reply->n_shared];
+    }
+    for (size_t i = 0; i < ACCOUNTS; i++) {
+        survey->plain[i] += i < reply->n_plain ? reply->plain[i] : 0;
+        survey->compressed[i] +=
+            i < reply->n_compressed ? reply->compressed[i] : 0;
+    }
+    return 0;
+}
+
+/* Read the first page, and further ones until the deadline. */
+static int survey_shard(struct leader_call *call,
+                        int64_t deadline_ms,
+                        struct survey *survey,
+                        struct space_accounts *accounts)
+{
+    const struct objio_policy *usual = &call->map->policy;
+    struct object_id after = { 0, 0 };
+    int rc;
+
+    do {
+        Gabion__ReadAccountsReply *reply;
+
+        rc = CALL_READ_ACCOUNTS(
+            to_leader(call), &reply, .after_session = after.session,
+            .after_serial = after.serial, .k = usual->k, .m = usual->m);
+        if (rc != 0) {
+            break;
+        }
+        rc = take_page(survey, reply);
+        after = (struct object_id){ reply->after_session, reply->after_serial };
+        accounts->preallocated +=
+            reply->reserved + reply->reserved / usual->k * usual->m;
+        accounts->has_trash |= reply->has_trash;
+        gabion__read_accounts_reply__free_unpacked(reply, NULL);
+    } while (rc == 0 && after.session != 0 && clock_mono_ms() < deadline_ms);
+    survey->is_partial |= after.session != 0;
+    return rc;
+}
+
+/* Each shard gets an equal part of the time that is left. Returns the last
+ * error. */
+static int survey_shards(struct rpc_client *rpc,
+                         const struct cluster_status *status,
+                         int64_t deadline_ms,
+                         struct survey *survey,
+                         struct space_accounts *accounts)
+{
+    int last_rc = 0;
+
+    for (uint32_t i = 0; i < status->n_shards && last_rc != -EACCES; i++) {
+        const struct replica_status *leader = status->shards[i].leader;
+        int64_t now_ms = clock_mono_ms();
+        int rc = -EHOSTUNREACH;
+
+        if (leader != NULL && now_ms < deadline_ms + CALL_MS) {
+            accounts->backup_ms = MAX(accounts->backup_ms, leader->kept_ms);
+            rc = survey_shard(
+                LEADER_CALL(rpc, status->map, .shard = i, .timeout_ms = CALL_MS,
+                            .attempt_ms = CALL_MS, .first_node = leader->node),
+                now_ms +
+                    (deadline_ms - now_ms) / (int64_t)(status->n_shards - i),
+                survey, accounts);
+        }
+        last_rc = rc != 0 ? rc : last_rc;
+    }
+    survey->is_partial |= last_rc != 0;
+    return last_rc;
+}
+
+/* Add the objects that several shards use, with the spans of all of those.
+ * Errors: -ENOMEM */
+static int add_shared(struct survey *survey, const struct objio_policy *usual)
+{
+    struct object_span *spans = NULL;
+    size_t capacity = 0;
+    size_t i = 0;
+    int rc = 0;
+
+    SORT(survey->shared, survey->n_shared, by_object);
+    while (rc == 0 && i < survey->n_shared) {
+        const Gabion__ObjectUse *first = survey->shared[i].use;
+        size_t n = 0;
+
+        for (; rc == 0 && i < survey->n_shared &&
+               survey->shared[i].use->session == first->session &&
+               survey->shared[i].use->serial == first->serial;
+             i++) {
+            const Gabion__ObjectUse *use = survey->shared[i].use;
+
+            rc = ARRAY_RESERVE(&spans, &capacity, n + use->n_span / 3 + 1);
+            for (size_t j = 0; rc == 0 && j + 2 < use->n_span; j += 3) {
+                spans[n++] =
+                    (struct object_span){ use->span[j], use->span[j + 1],
+                                          use->span[j + 2] };
+            }
+        }
+        SORT(spans, n, by_start);
+        object_accounts_add(first, spans, n, usual,
+                            first->is_compressed ? survey->compressed
+                                                 : survey->plain);
+    }
+    free(spans);
+    return rc;
+}
+
+/* ---------------------------------------------------------------- balancing */
+
+static uint64_t sum_on_disk(const uint64_t sizes[ACCOUNTS])
+{
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < ACCOUNTS_ON_DISK; i++) {
+        sum += sizes[i];
+    }
+    return sum;
+}
+
+/* Add `sizes`, scaled to the sum `wanted`. */
+static void add_scaled(struct space_accounts *accounts,
+                       const uint64_t sizes[ACCOUNTS],
+                       uint64_t wanted)
+{
+    uint64_t sum = sum_on_disk(sizes);
+
+    for (size_t i = 0; sum > 0 && i < ACCOUNTS; i++) {
+        accounts->sizes[i] +=
+            (uint64_t)((double)wanted / (double)sum * (double)sizes[i]);
+    }
+}
+
+/* Add what the nodes have besides their blocks, and return the bytes of those.
+ * A node that is down counts with the average metadata, and with as many blocks
+ * as the `expected` ones need, up to the average. */
+static uint64_t add_nodes(const struct cluster_status *status,
+                          uint64_t expected,
+                          struct space_accounts *accounts)
+{
+    uint64_t metadata = 0;
+    uint64_t blocks = 0;
+    size_t n_up = 0;
+    size_t n_down = 0;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
+
+        if (reply != NULL) {
+            metadata += reply->metadata_bytes;
+            blocks += reply->block_bytes;
+            accounts->sizes[ACCOUNT_DEAD] += reply->dead_bytes;
+            n_up++;
+        } else {
+            n_down += !status->map->nodes[i].is_dead;
+        }
+    }
+    n_up = MAX(n_up, 1);
+    accounts->is_estimate |= n_down > 0;
+    accounts->sizes[ACCOUNT_METADATA] += metadata + metadata / n_up * n_down;
+    return MAX(blocks, MIN(expected, blocks + blocks / n_up * n_down));
+}
+
+/* Only the nodes know how much compression has saved, and which blocks they
+ * have lost. Blocks that no object explains are dead, or not committed yet. */
+static void balance(const struct cluster_status *status,
+                    const struct survey *survey,
+                    struct space_accounts *accounts)
+{
+    uint64_t plain = sum_on_disk(survey->plain);
+    uint64_t compressed = sum_on_disk(survey->compressed);
+    uint64_t blocks = add_nodes(
+        status, survey->is_partial ? UINT64_MAX : plain + compressed, accounts);
+
+    if (survey->is_partial && plain + compressed > 0) {
+        plain = (uint64_t)((double)plain / (double)(plain + compressed) *
+                           (double)blocks);
+        compressed = compressed > 0 ? blocks : 0;
+    }
+    plain = MIN(plain, blocks);
+    compressed = MIN(compressed, blocks - plain);
+    add_scaled(accounts, survey->plain, plain);
+    add_scaled(accounts, survey->compressed, compressed);
+    accounts->sizes[ACCOUNT_DEAD] += blocks - plain - compressed;
+    accounts->total = sum_on_disk(accounts->sizes);
+    accounts->is_estimate |= survey->is_partial;
+}
+
+int space_accounts_query(struct rpc_client *rpc,
+                         const struct cluster_status *status,
+                         int64_t timeout_ms,
+                         struct space_accounts *ret_accounts)
+{
+    struct survey survey = { .n_shared = 0 };
+    int shard_rc;
+    int rc;
+
+    *ret_accounts = (struct space_accounts){ .total = 0 };
+    if (status->map->feature_level < FEATURE_LEVEL_DORMANCY) {
+        return -EOPNOTSUPP;
+    }
+    shard_rc = survey_shards(rpc, status, clock_mono_ms() + timeout_ms, &survey,
+                             ret_accounts);
+    rc = add_shared(&survey, &status->map->policy);
+    for (size_t i = 0; i < survey.n_shared; i++) {
+        protobuf_c_message_free_unpacked(&survey.shared[i].use->base, NULL);
+    }
+    free(survey.shared);
+    if (rc == 0 &&
+        sum_on_disk(survey.plain) + sum_on_disk(survey.compressed) == 0) {
+        rc = shard_rc;
+    }
+    if (rc == 0) {
+        balance(status, &survey, ret_accounts);
+    }
+    return rc;
+}

@@ -1,0 +1,136 @@
+#include "ctl/status/accounts_print.h"
+
+#include <sys/param.h>
+
+#include "cli/output/size_text.h"
+#include "cluster/map/cluster_space.h"
+
+/* Freeing less than this fraction of the stored bytes, or of one full disk,
+ * does not help. */
+#define HELPFUL_DIVISOR 50u
+
+static const struct line {
+    const char *key; /* in JSON */
+    const char *name;
+    const char *remedy; /* how or when it is freed; NULL: it is not */
+    const char *advice; /* for a full cluster; NULL: none */
+} lines[ACCOUNTS_ON_DISK] = {
+    [ACCOUNT_DATA] = { "data", "live data", NULL, NULL },
+    [ACCOUNT_PARITY] = { "parity", "its parity", NULL, NULL },
+    [ACCOUNT_NARROW] = { "narrow", "extra of narrow codes",
+                         "automatically, once all nodes are up",
+                         "let the narrow data be converted" },
+    [ACCOUNT_METADATA] = { "metadata", "metadata", NULL, NULL },
+    [ACCOUNT_SNAPSHOTS] = { "snapshots", "only in snapshots",
+                            "by gabion snapshot delete", "delete snapshots" },
+    [ACCOUNT_TRASH] = { "trash", "only in the trash",
+                        "when it expires, or by gabion trash empty",
+                        "empty the trash" },
+    [ACCOUNT_BOTH] = { "snapshots_and_trash", "in snapshots and the trash",
+                       "by deleting it from both",
+                       "delete snapshots and empty the trash" },
+    [ACCOUNT_BACKUP] = { "backup", "only held by a backup",
+                         "by the next one, or gabion backup --release",
+                         "run gabion backup --release" },
+    [ACCOUNT_REMOVED] = { "removed", "removed files", "when they are closed",
+                          "close the files that are removed" },
+    [ACCOUNT_DEAD] = { "dead", "dead bytes",
+                       "automatically, and sooner if space is short",
+                       "wait until dead bytes are freed" },
+};
+
+static void print_line(uint64_t size,
+                       const char *name,
+                       const char *remedy,
+                       FILE *file)
+{
+    (void)fprintf(file, "%10s  ", size_text(size).text);
+    if (size > 0 && remedy != NULL) {
+        (void)fprintf(file, "%-26s  freed %s\n", name, remedy);
+    } else {
+        (void)fprintf(file, "%s\n", name);
+    }
+}
+
+void accounts_print(const struct space_accounts *accounts, FILE *file)
+{
+    (void)fprintf(file, "\nOn the disks%s:\n",
+                  accounts->is_estimate ? " (estimated)" : "");
+    for (size_t i = 0; i < ACCOUNTS_ON_DISK; i++) {
+        print_line(accounts->sizes[i], lines[i].name, lines[i].remedy, file);
+    }
+    print_line(accounts->total, "in all", NULL, file);
+    print_line(accounts->preallocated, "preallocated, in addition",
+               "by truncating or deleting those files", file);
+}
+
+void accounts_put(const struct space_accounts *accounts, json_t **object)
+{
+    json_t *sizes = json_object();
+
+    for (size_t i = 0; i < ACCOUNTS_ON_DISK; i++) {
+        json_put(&sizes, lines[i].key, json_uint(accounts->sizes[i]));
+    }
+    json_put(&sizes, "total", json_uint(accounts->total));
+    json_put(&sizes, "preallocated", json_uint(accounts->preallocated));
+    json_put(&sizes, "is_estimate", json_boolean(accounts->is_estimate));
+    json_put(object, "accounts", sizes);
+}
+
+static uint64_t least_helpful(const struct cluster_status *status)
+{
+    uint64_t size = status->accounts->total;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const struct node_status *node = &status->nodes[i];
+
+        if (node->up && node->available < CLUSTER_SPACE_FULL_BYTES) {
+            size = MAX(size, node->total);
+        }
+    }
+    return size / HELPFUL_DIVISOR + 1;
+}
+
+static void add_advice(struct errmsg *text, const char *advice, uint64_t size)
+{
+    const struct errmsg before = *text;
+
+    errmsg_set(text, "%s%s (%s), ", before.text, advice, size_text(size).text);
+}
+
+struct errmsg accounts_advise(const struct cluster_status *status)
+{
+    const struct space_accounts *accounts = status->accounts;
+    struct errmsg list = { "" };
+    struct errmsg text = { "see gabion df, or add disks" };
+    uint64_t least;
+
+    if (accounts == NULL) {
+        return text;
+    }
+    least = least_helpful(status);
+    for (size_t i = 0; i < ACCOUNTS_ON_DISK; i++) {
+        if (lines[i].advice != NULL && accounts->sizes[i] >= least) {
+            add_advice(&list, lines[i].advice, accounts->sizes[i]);
+        }
+    }
+    if (accounts->preallocated >= least) {
+        add_advice(&list, "truncate preallocated files",
+                   accounts->preallocated);
+    }
+    if (accounts->sizes[ACCOUNT_DELETABLE] >= least) {
+        errmsg_set(&text, "delete files%s%s",
+                   accounts->has_trash ? " and empty the trash" : "",
+                   accounts->backup_ms > 0 ? " and release the backup" : "");
+        add_advice(&list, text.text, accounts->sizes[ACCOUNT_DELETABLE]);
+    } else if (accounts->sizes[ACCOUNT_DATA] >= least) {
+        add_advice(&list, "delete snapshots and then their files",
+                   accounts->sizes[ACCOUNT_DATA] +
+                       accounts->sizes[ACCOUNT_PARITY]);
+    }
+    errmsg_set(&text, "%s%s", list.text,
+               list.text[0] != '\0'
+                   ? "or add disks"
+                   : "add disks, or remove what other programs keep on them");
+    return text;
+}

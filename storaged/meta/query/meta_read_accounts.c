@@ -1,0 +1,228 @@
+#include "storaged/meta/query/meta_read_accounts.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/health/object_accounts.h"
+#include "common/array.h"
+#include "common/feature.h"
+#include "common/object/objio.h"
+#include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/trash/rows/trash_rows.h"
+#include "storaged/state/set_aside.h"
+
+/* A page ends with the object at which it has this many objects and extents. */
+#define PAGE_ROWS 8192u
+
+/* clang-format off */
+static const char objects_query[] =
+    "SELECT session, serial, size, k, m, missing, unit,"
+    " EXISTS (SELECT 1 FROM kept WHERE session = o.session AND serial = o.serial),"
+    " EXISTS (SELECT 1 FROM loan WHERE session = o.session AND serial = o.serial)"
+    " FROM object o WHERE (session, serial) > (?1, ?2) AND live > 0"
+    " ORDER BY session, serial";
+
+/* The spans of the object (?1, ?2), with the bits of enum holder. The extents of
+ * a file without a name die in the epoch in which it has lost the last one. */
+static const char spans_query[] =
+    "SELECT object_offset, length, iif(i.nlink > 0, 1, iif(i.orphan <> 0, 2, 4))"
+    " + 8 * (" HISTORY_LAST_SEER("e.ino", "e.born",
+                                 "iif(i.nlink > 0, 1 << 62, i.born)")
+    " IS NOT NULL) FROM extent e JOIN inode i ON i.ino = e.ino"
+    " WHERE session = ?1 AND serial = ?2 AND session <> 0"
+    " UNION ALL SELECT object_offset, length, 8 FROM old_extent"
+    " WHERE session = ?1 AND serial = ?2 AND session <> 0"
+    " AND " HISTORY_LAST_SEER("ino", "born", "died") " IS NOT NULL ORDER BY 1";
+/* clang-format on */
+
+static_assert(HOLDER_FILE == 1 && HOLDER_REMOVED == 2 && HOLDER_TRASH == 4 &&
+              HOLDER_SNAPSHOT == 8);
+
+int meta_read_reserved(
+    struct meta_reader *reader,
+    struct meta_reserved ret_sums[META_RESERVED_POLICIES_MAX],
+    size_t *ret_n)
+{
+    sqlite3_stmt *rows = NULL;
+    uint32_t level = FEATURE_LEVEL_BASE;
+    int rc = meta_migrate_read_level(&reader->sql, &level);
+
+    *ret_n = 0;
+    if (rc != 0 || level < FEATURE_LEVEL_DORMANCY) {
+        return rc;
+    }
+    rc = meta_sql_query(&reader->sql,
+                        "SELECT policy, min(total(reserved), ?1) FROM inode"
+                        " INDEXED BY inode_reserved WHERE reserved > 0"
+                        " AND (nlink > 0 OR orphan <> 0)"
+                        " GROUP BY 1 ORDER BY 2 DESC LIMIT ?2",
+                        SQL_VALUES(SET_ASIDE_MAX, META_RESERVED_POLICIES_MAX),
+                        &rows);
+    SQL_FOR_ROWS (rows, &rc) {
+        ret_sums[(*ret_n)++] =
+            (struct meta_reserved){ (uint32_t)meta_sql_u64(rows, 0),
+                                    meta_sql_u64(rows, 1) };
+    }
+    return rc;
+}
+
+struct page {
+    struct meta_reader *reader;                 /* borrowed */
+    const Gabion__ReadAccountsRequest *request; /* borrowed */
+    Gabion__ReadAccountsReply *reply;           /* borrowed */
+    size_t n_rows;
+    struct object_span *spans; /* owned: of the current object */
+    size_t n_spans;
+    size_t capacity;
+};
+
+/* Spans that touch and have the same holders are joined. */
+static int read_spans(struct page *page, const Gabion__ObjectUse *use)
+{
+    size_t ends[2 * HOLDER_SNAPSHOT] = { 0 }; /* after the last such span */
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_sql_query(&page->reader->sql, spans_query,
+                            SQL_VALUES(use->session, use->serial), &rows);
+
+    page->n_spans = 0;
+    SQL_FOR_ROWS (rows, &rc) {
+        uint32_t from = (uint32_t)meta_sql_u64(rows, 0);
+        uint32_t to = from + (uint32_t)meta_sql_u64(rows, 1);
+        uint32_t holders = (uint32_t)meta_sql_u64(rows, 2);
+        size_t end = ends[holders];
+
+        assert(end == 0 || page->spans != NULL);
+        page->n_rows++;
+        if (end > 0 && page->spans[end - 1].to >= from) {
+            page->spans[end - 1].to = MAX(page->spans[end - 1].to, to);
+            continue;
+        }
+        rc = ARRAY_RESERVE(&page->spans, &page->capacity, page->n_spans + 1);
+        if (rc == 0) {
+            page->spans[page->n_spans++] =
+                (struct object_span){ from, to, holders };
+            ends[holders] = page->n_spans;
+        }
+    }
+    return rc;
+}
+
+/* Errors: -ENOMEM */
+static int add_shared(struct page *page, const Gabion__ObjectUse *use)
+{
+    Gabion__ReadAccountsReply *reply = page->reply;
+    size_t size = page->n_spans * sizeof *page->spans;
+    Gabion__ObjectUse *copy = ARRAY_GROW(&reply->shared, reply->n_shared) == 0
+                                  ? malloc(sizeof *copy)
+                                  : NULL;
+
+    if (copy == NULL) {
+        return -ENOMEM;
+    }
+    *copy = *use;
+    reply->shared[reply->n_shared++] = copy;
+    if (size == 0) {
+        return 0;
+    }
+    copy->span = malloc(size);
+    if (copy->span == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(copy->span, page->spans, size);
+    copy->n_span = size / sizeof *copy->span;
+    return 0;
+}
+
+static int add_object(struct page *page, sqlite3_stmt *row)
+{
+    const struct object_id id = meta_sql_object(row, 0);
+    const struct objio_policy usual = { .k = page->request->k,
+                                        .m = page->request->m };
+    int64_t unit = sqlite3_column_int64(row, 6);
+    Gabion__ObjectUse use = GABION__OBJECT_USE__INIT;
+    int rc;
+
+    use.session = id.session;
+    use.serial = id.serial;
+    use.size = (uint32_t)meta_sql_u64(row, 2);
+    use.k = (uint32_t)meta_sql_u64(row, 3);
+    use.m = (uint32_t)meta_sql_u64(row, 4);
+    use.missing = (uint32_t)meta_sql_u64(row, 5);
+    use.is_narrow = (unit & META_UNIT_NARROW) != 0;
+    use.is_compressed = (unit & OBJECT_COMPRESSED) != 0;
+    use.is_kept = sqlite3_column_int(row, 7) != 0;
+    use.is_borrowed = object_id_shard(&id) != page->reader->db->id.shard;
+    rc = read_spans(page, &use);
+    if (++page->n_rows >= PAGE_ROWS) {
+        page->reply->after_session = id.session;
+        page->reply->after_serial = id.serial;
+    }
+    if (rc != 0 || use.is_borrowed || sqlite3_column_int(row, 8) != 0) {
+        return rc != 0 ? rc : add_shared(page, &use);
+    }
+    object_accounts_add(&use, page->spans, page->n_spans, &usual,
+                        use.is_compressed ? page->reply->compressed
+                                          : page->reply->plain);
+    return 0;
+}
+
+static int add_totals(struct meta_reader *reader,
+                      Gabion__ReadAccountsReply *reply)
+{
+    struct meta_reserved sums[META_RESERVED_POLICIES_MAX];
+    size_t n;
+    int rc = meta_read_reserved(reader, sums, &n);
+
+    for (size_t i = 0; i < n; i++) {
+        reply->reserved += sums[i].size;
+    }
+    reply->has_trash = trash_is_on(reader->db);
+    return rc;
+}
+
+static int read_page(struct page *page)
+{
+    const Gabion__ReadAccountsRequest *request = page->request;
+    Gabion__ReadAccountsReply *reply = page->reply;
+    sqlite3_stmt *rows = NULL;
+    int rc = request->after_session == 0 ? add_totals(page->reader, reply) : 0;
+
+    reply->plain = calloc(ACCOUNTS, sizeof *reply->plain);
+    reply->compressed = calloc(ACCOUNTS, sizeof *reply->compressed);
+    if (rc != 0 || reply->plain == NULL || reply->compressed == NULL) {
+        return rc != 0 ? rc : -ENOMEM;
+    }
+    reply->n_plain = reply->n_compressed = ACCOUNTS;
+    rc = meta_sql_query(
+        &page->reader->sql, objects_query,
+        SQL_VALUES(request->after_session, request->after_serial), &rows);
+    SQL_FOR_ROWS_WHILE (rows, &rc, reply->after_session == 0) {
+        rc = add_object(page, rows);
+    }
+    return rc;
+}
+
+int meta_read_accounts(struct meta_reader *reader,
+                       const Gabion__ReadAccountsRequest *request,
+                       Gabion__ReadAccountsReply **ret_reply)
+{
+    Gabion__ReadAccountsReply *reply = malloc(sizeof *reply);
+    struct page page = { .reader = reader, .request = request, .reply = reply };
+    int rc = -EINVAL;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__read_accounts_reply__init(reply);
+    if (meta_db_feature_level(reader->db) < FEATURE_LEVEL_DORMANCY) {
+        rc = -EOPNOTSUPP;
+    } else if (request->k > 0 && request->k <= EC_K_MAX &&
+               request->m <= EC_M_MAX) {
+        rc = read_page(&page);
+    }
+    free(page.spans);
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+}
