@@ -41,7 +41,6 @@ MUST_CHECK int version_key_descend(struct version_key *key,
                                    const struct fs_info *directory,
                                    const char *name);
 
-
 /* Get the nearest bucket at or above a directory in its realm, or 0. The result
  * is 0 without an RPC if no annotation was seen at or above the inode `hint`.
  */
