@@ -5,7 +5,7 @@
 #include "common/feature.h"
 
 #include "client/fs/fs_impl.h"
-#include "client/fs/fs_reserve.h"
+#include "client/fs/fs_reserved.h"
 #include "client/inode/inode_name.h"
 #include "client/quota/quotas.h"
 

@@ -14,12 +14,6 @@ struct fs_reservation {
     bool is_claimed; /* at the file's shard */
 };
 
-/* As file_count_reserved(). The result is 0 below FEATURE_LEVEL_DORMANCY. */
-MUST_CHECK int fs_count_reserved(struct fs_file *handle,
-                                 uint64_t offset,
-                                 uint64_t length,
-                                 uint64_t *ret_size);
-
 /* Find room for the holes in a range that are not reserved yet.
  * Additional errors: -ENOSPC, -EDQUOT */
 MUST_CHECK int fs_reserve_begin(struct fs_file *handle,

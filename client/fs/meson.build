@@ -13,6 +13,7 @@ client_sources += files(
   'fs_mapping.c',
   'fs_dir.c',
   'fs_lookup.c',
+  'fs_reserved.c',
   'fs_quota.c',
   'fs_reserve.c',
   'fs_encryption.c',

@@ -242,12 +242,19 @@ class Mount(LockTestCase):
         (source / "sub").mkdir()
         (source / "sub/file").write_bytes(b"data")
         # Another bucket's default makes the gateway follow the feed already.
+        followed = self.new_bucket(ObjectLockEnabledForBucket=True)
         self.s3.put_object_lock_configuration(
-            Bucket=self.new_bucket(ObjectLockEnabledForBucket=True),
+            Bucket=followed,
             ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": {
                 "DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}})
-        (self.directory / "earlier").write_bytes(b"data")
-        run("sync", self.directory / "earlier")
+        # The kernel releases a file after close() has returned, so wait for a later one.
+        for bucket in outside, followed:
+            (s3test.MOUNTED_BUCKETS / bucket / "earlier").write_bytes(b"data")
+        run("sync", s3test.MOUNTED_BUCKETS / followed / "earlier")
+        wait_until(lambda: "ObjectLockMode" in self.s3.head_object(Bucket=followed, Key="earlier"),
+                   "the closes are recorded")
+        (s3test.MOUNTED_BUCKETS / outside / "earlier").rename(self.directory / "earlier")
+        run("sync", self.directory)
         self.set_default(Mode="GOVERNANCE", Days=2)
         (self.directory / ".late.Ab3dE9").write_bytes(b"data")
         with (self.directory / "open").open("wb", buffering=0) as file:
@@ -307,9 +314,8 @@ class Mount(LockTestCase):
         self.assertEqual(readable(), ["later", "open"])
         (self.directory / "later").chmod(0o700)
         self.assertEqual(readable(), ["open"])
-        version, = (entry for entry in self.versions() if entry["Key"] == "private/k")
         with self.assertDenied():
-            self.s3.get_object(Bucket=self.bucket, **version)
+            self.s3.get_object(Bucket=self.bucket, Key="private/k")
 
     def test_a_file_that_a_mount_has_leased_and_open_is_locked(self):
         """The mount spreads these directories over the shards."""

@@ -61,6 +61,7 @@ await_accounts snapshots=0 trash=24 snapshots_and_trash=0
 echo "a backup's hold, and a removed file that is open"
 gabion trash empty / >/dev/null
 gabion trash set / --off >/dev/null
+await_accounts data=0 trash=0 removed=0 dead=0 # or the backup would hold that too
 put held 4
 put open 2
 gabion backup "$work/backup" >/dev/null
