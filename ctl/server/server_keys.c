@@ -24,8 +24,16 @@
 /* It makes the nodes refuse to set encryption. */
 #define MARKER NODE_FILES_KEYS KEY_FILE_EXPOSED
 
+/* In the server's directory and in each `config`: a start with --dir has erased
+ * a recovery key that the owner has saved. */
+#define RECONFIRM "reconfirm"
+
 static const char exposed_reminder[] =
     "each disk has the server's keys, so encryption cannot be set: save what "
+    "'gabion keys show' prints, and run 'gabion keys confirm'";
+
+static const char reconfirm_reminder[] =
+    "the recovery key has changed since the server ran with --dir: save what "
     "'gabion keys show' prints, and run 'gabion keys confirm'";
 
 /* The disks at hand, in the order of the store's `configs`. */
@@ -85,6 +93,62 @@ static size_t count_files(struct survey *survey, const char *name)
             key_store_path(&survey->store, survey->configs[i], name));
     }
     return n;
+}
+
+/* The data disk that also stores the file `path`, or NULL. Directories that are
+ * all on one disk, as in a trial, do not count as data disks. */
+static const struct server_disk *find_holder(const struct survey *survey,
+                                             const char *path)
+{
+    const struct server_disk *holder = NULL;
+    bool has_other = false;
+
+    for (size_t i = 0; i < survey->store.n; i++) {
+        if (host_mounts_share_disk(survey->list[i]->path, path)) {
+            holder = survey->list[i];
+        } else {
+            has_other = true;
+        }
+    }
+    return has_other ? holder : NULL;
+}
+
+/* Errors: -EXDEV */
+static int check_apart(struct survey *survey, struct errmsg *msg)
+{
+    struct key_store *store = &survey->store;
+
+    if (survey->disks->config == NULL && !survey->disks->is_sealed) {
+        return 0;
+    }
+    for (size_t i = 0; i < VAULT_CONFIRMED; i++) {
+        const struct server_disk *holder = find_holder(
+            survey, key_store_path(store, store->dir, key_store_names[i]));
+
+        if (holder != NULL) {
+            errmsg_set(msg,
+                       "the disk of %s alone yields the server's keys, because "
+                       "it also has %s: %s to a disk without data, and name "
+                       "the new place with --dir",
+                       holder->path, store->dir,
+                       survey->disks->config != NULL
+                           ? "move that directory"
+                           : "copy authority.pem, admin.pem and data.key");
+            return -EXDEV;
+        }
+    }
+    return 0;
+}
+
+int server_keys_check_apart(struct server_disks *disks, struct errmsg *msg)
+{
+    struct survey survey;
+    int rc;
+
+    list_disks(&survey, disks, DISK_ACTIVE);
+    rc = check_apart(&survey, msg);
+    arena_close(&survey.store.arena);
+    return rc;
 }
 
 /* ------------------------------------------------------------ the decision */
@@ -403,6 +467,7 @@ static int check_lasting(struct survey *survey, struct errmsg *msg)
         int fd = open(path, O_RDONLY | O_CLOEXEC);
 
         lasts &= (!is_in_memory(fd) || is_in_memory(survey->list[0]->lock)) &&
+                 find_holder(survey, path) == NULL &&
                  host_container_check(places, 2, stderr, msg) == 0;
         for (size_t j = 0; j < disks->n; j++) {
             lasts &=
@@ -419,11 +484,24 @@ static int check_lasting(struct survey *survey, struct errmsg *msg)
     return lasts ? 0 : -EXDEV;
 }
 
+static bool record_has(struct survey *survey, const char *name)
+{
+    const char *dir = survey->disks->record->dir;
+
+    return dir != NULL &&
+           key_links_is_file(key_store_path(&survey->store, dir, name));
+}
+
 /* Erase the keys in a place that the server has used without --dir. */
 static int vacate(struct survey *survey, const char *dir, struct errmsg *msg)
 {
     int rc = check_lasting(survey, msg);
 
+    if (rc == 0 && (record_has(survey, KEY_STORE_CONFIRMED) ||
+                    record_has(survey, RECONFIRM))) {
+        rc = node_files_put(key_store_path(&survey->store, dir, RECONFIRM), "",
+                            msg);
+    }
     return rc == 0 ? key_links_erase(&survey->store, dir, true, msg) : rc;
 }
 
@@ -468,9 +546,7 @@ static int update_dir(struct survey *survey, struct errmsg *msg)
         }
     }
     /* First, because only its files show what the vaults have. */
-    if (rc == 0 && former.dir != NULL &&
-        key_links_is_file(
-            key_store_path(store, former.dir, KEY_STORE_RECOVERY))) {
+    if (rc == 0 && record_has(survey, KEY_STORE_RECOVERY)) {
         rc = vacate(survey, former.dir, msg);
     }
     for (size_t i = 0; i < store->n && rc == 0; i++) {
@@ -478,6 +554,19 @@ static int update_dir(struct survey *survey, struct errmsg *msg)
     }
     arena_close(&former.arena);
     return rc;
+}
+
+/* What the owner has to do after an update, or NULL. It may be in `msg`. */
+static const char *find_reminder(struct survey *survey, struct errmsg *msg)
+{
+    if (has_store(survey->disks) && !survey->disks->is_sealed) {
+        return exposed_reminder;
+    }
+    if (has_store(survey->disks) && !survey->store.is_confirmed &&
+        (record_has(survey, RECONFIRM) || count_files(survey, RECONFIRM) > 0)) {
+        return reconfirm_reminder;
+    }
+    return check_apart(survey, msg) != 0 ? msg->text : NULL;
 }
 
 /* `text` may be NULL. */
@@ -512,10 +601,10 @@ static int update_active(struct server_disks *disks,
         errmsg_set(msg, "cannot update the keys on the disks: %s", why.text);
     }
     if (disks->record_lock >= 0 && store->n > 0) {
+        const char *text = rc != 0 ? msg->text : find_reminder(&survey, &why);
+
         store->dir = disks->record->dir;
-        remind(store, rc != 0                                 ? msg->text
-                      : has_store(disks) && !disks->is_sealed ? exposed_reminder
-                                                              : NULL);
+        remind(store, text);
     }
     arena_close(&store->arena);
     return rc;
@@ -557,6 +646,7 @@ void server_keys_follow_map(struct server_disks *disks,
 
 int server_keys_confirm(struct server_disks *disks, struct errmsg *msg)
 {
+    struct errmsg why = { "" };
     int rc;
 
     if (disks->config != NULL) {
@@ -565,7 +655,9 @@ int server_keys_confirm(struct server_disks *disks, struct errmsg *msg)
         return -EINVAL;
     }
     rc = update_active(disks, true, msg);
-    if (rc == 0) {
+    if (rc == 0 && server_keys_check_apart(disks, &why) != 0) {
+        errmsg_set(msg, "The recovery key is confirmed, but %s.", why.text);
+    } else if (rc == 0) {
         errmsg_set(msg,
                    "One of these disks alone now yields no key. Erase any disk "
                    "that has left earlier. Without %s, a start needs "

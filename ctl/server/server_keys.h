@@ -32,6 +32,11 @@ void server_keys_update(struct server_disks *disks);
 void server_keys_follow_map(struct server_disks *disks,
                             const struct server_disk *disk);
 
+/* Check that the directory with the keys is on none of the ACTIVE disks, unless
+ * those are all one disk, or have the keys anyway. Errors: -EXDEV */
+MUST_CHECK int server_keys_check_apart(struct server_disks *disks,
+                                       struct errmsg *msg);
+
 /* The owner has saved the recovery key. `msg` describes a success too. */
 MUST_CHECK int server_keys_confirm(struct server_disks *disks,
                                    struct errmsg *msg);

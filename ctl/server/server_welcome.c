@@ -10,6 +10,7 @@
 #include "common/object/policy.h"
 #include "ctl/cluster/create.h"
 #include "ctl/host/host_mounts.h"
+#include "ctl/server/server_keys.h"
 #include "ctl/server/server_tasks.h"
 #include "ctl/status/forecast.h"
 
@@ -148,9 +149,13 @@ void server_welcome_print_ready(struct server_disks *disks)
     const char *scheme = options->dashboard.tls_key != NULL ? "https" : "http";
     const char *seeds = server_disks_list_seeds(disks, SEEDS_MAX);
     const char *dir = disks->record->dir;
+    struct errmsg why = { "" };
 
     if (!disks->is_new) {
         (void)warn_of_sharing(disks);
+    }
+    if (server_keys_check_apart(disks, &why) != 0) {
+        (void)printf("warning:  %s\n", why.text);
     }
     (void)printf(
         "\nGabion is ready.\n\n"

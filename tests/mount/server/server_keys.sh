@@ -85,6 +85,7 @@ cp -p linked/{authority.pem,admin.pem,data.key} a/config/
 echo "the keys return if a policy can leave one disk"
 serve a b c
 ! has_keys a || fail "the server has not converted again"
+! status_has "$reminder" && ! status_has 'alone yields' || fail "a needless reminder: $(gabion status)"
 gabion config set policy copies:3 >/dev/null
 wait_until 60 status_has "$reminder" || fail "no reminder: $(gabion status)"
 has_keys a && has_keys c && has_object || fail "one disk is not enough"
@@ -116,4 +117,32 @@ s3 photos -X PUT
 [ "$(s3 photos/cat -T "$work/cat" -H 'x-amz-server-side-encryption: AES256' -w '%{http_code}' 2>/dev/null)" = 400 ] ||
     fail "S3 does not refuse to encrypt"
 stop
+
+echo "the server warns while its keys are on one of several data disks"
+for dir in p q apart; do mount --mkdir -t tmpfs -o uid=65534 tmpfs "$dir"; done
+exposure="the disk of $PWD/home alone yields"
+serve p q home --policy copies:2 --s3 no
+grep -qF "$exposure" "$log" && status_has "$exposure" || fail "no warning: $(gabion status)"
+gabion keys confirm < <(gabion keys show) | contains -F "$exposure" || fail "the confirmation promises too much"
+stop
+install -d -o 65534 near
+cp -p "$state"/{authority.pem,admin.pem,data.key} near/
+cp -p near/* apart/
+serve p q home --dir near --s3 no
+grep -qF "$exposure" "$log" && [ -s p/config/vault ] || fail "--dir on a data disk has the only keys, or no warning"
+stop
+serve p q home --dir apart --s3 no
+! grep -F 'alone yields' "$log" && ! status_has 'alone yields' && has_no_key home "$state/" ||
+    fail "the advice does not help: $(gabion status)"
+stop
+
+echo "a saved recovery key that --dir has erased needs a successor, also on a new machine"
+rm -r "$work/state/gabion-server"
+cp -p apart/{authority.pem,admin.pem,data.key} p/config/
+serve p q home --s3 no
+status_has 'the recovery key has changed' || fail "no reminder: $(gabion status)"
+gabion keys confirm < <(gabion keys show) >/dev/null
+! status_has "$reminder" || fail "the reminder stays"
+stop
+umount p q apart
 loads=()
