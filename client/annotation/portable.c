@@ -312,6 +312,22 @@ static int decode(struct arena *arena,
     return 0;
 }
 
+/* Copying files into a bucket must not end the protection of its versions. */
+static void keep_settings(Gabion__S3__Annotation *annotation,
+                          Gabion__S3__Bucket *old)
+{
+    Gabion__S3__Bucket *bucket = annotation->bucket;
+
+    if (bucket == NULL) {
+        annotation->bucket = old;
+    } else if (old != NULL &&
+               old->versioning != GABION__S3__BUCKET__VERSIONING__UNVERSIONED) {
+        bucket->versioning = old->versioning;
+        bucket->object_lock = old->object_lock;
+        bucket->retention_cursor = old->retention_cursor;
+    }
+}
+
 /* Adapt the annotation in `portable` to the inode. */
 static int adapt(struct arena *arena,
                  const struct portable_inode *inode,
@@ -324,10 +340,10 @@ static int adapt(struct arena *arena,
     if (portable->is_directory != inode->is_directory) {
         return -EINVAL;
     }
-    if (inode->is_directory && annotation->bucket == NULL) {
+    if (inode->is_directory) {
         const Gabion__S3__Annotation *old = unpack(arena, inode->annotation);
 
-        annotation->bucket = old != NULL ? old->bucket : NULL;
+        keep_settings(annotation, old != NULL ? old->bucket : NULL);
         return 0;
     }
     if (!inode->is_directory && annotation->object != NULL) {

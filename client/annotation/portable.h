@@ -52,7 +52,8 @@ struct portable_import {
 
 /* Compute the annotation that `value` gives to `inode`. A file's record is
  * intact only if the file has the exported size and digest. A bucket keeps its
- * settings unless the value has some.
+ * settings unless the value has some. One with versions always keeps its
+ * versioning and Object Lock.
  * Errors: -EINVAL the value is malformed, or is for another type of inode;
  * those of `read` */
 MUST_CHECK int portable_import(const struct portable_inode *inode,

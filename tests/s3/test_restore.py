@@ -232,6 +232,17 @@ class Restore(s3test.TestCase):
             run("rsync", "-aX", f"{source}/", self.directory)
             self.assertEqual(self.s3.get_bucket_versioning(Bucket=self.bucket)["Status"], "Enabled")
 
+    def test_another_bucket_leaves_versioning_and_locks_alone(self):
+        name = self.new_bucket(ObjectLockEnabledForBucket=True)
+        lock = {"ObjectLockEnabled": "Enabled",
+                "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}}
+        self.s3.put_object_lock_configuration(Bucket=name, ObjectLockConfiguration=lock)
+        for source in self.bucket, self.new_bucket(ObjectLockEnabledForBucket=True):
+            run("rsync", "-aX", f"{source}/", name, cwd=s3test.MOUNTED_BUCKETS)
+            self.assertEqual(self.s3.get_bucket_versioning(Bucket=name).get("Status"), "Enabled")
+            self.assertEqual(
+                self.s3.get_object_lock_configuration(Bucket=name)["ObjectLockConfiguration"], lock)
+
     def test_only_root_has_the_attribute(self):
         self.put("k")
         path = self.directory / "k"
