@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
+#include "common/clock.h"
 #include "common/memory/arena.h"
 #include "common/object/policy.h"
 
@@ -21,6 +22,9 @@
 /* A file that changes during so many attempts has a writer, whose open has kept
  * the last complete version. */
 #define ATTEMPTS_MAX 3u
+
+/* Programs remove a scratch file soon after its last change or rename. */
+#define SCRATCH_AGE_MAX_NS INT64_C(10000000000)
 
 /* A file as a version of the key. The pointers are in an arena. */
 struct version {
@@ -81,8 +85,11 @@ static bool is_scratch(const struct copy *copy, enum version_fate fate)
 {
     const char *key = copy->key->text;
     const enum scratch_kind kind = scratch_name_kind(key);
+    const int64_t now_ns = clock_real_ns();
+    bool is_young = copy->file.ctime_ns > now_ns - SCRATCH_AGE_MAX_NS &&
+                    copy->file.ctime_ns < now_ns + SCRATCH_AGE_MAX_NS;
 
-    return ((fate == VERSION_REMOVED && kind == SCRATCH_LIKELY) ||
+    return ((fate == VERSION_REMOVED && kind == SCRATCH_LIKELY && is_young) ||
             (fate == VERSION_MOVED && kind != SCRATCH_NONE)) &&
            copy->version.annotation->object->key_hash !=
                version_id_hash_key(key);

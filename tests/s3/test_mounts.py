@@ -6,6 +6,7 @@ import os
 import random
 import shutil
 import subprocess
+import time
 import unittest
 
 import s3test
@@ -145,6 +146,16 @@ class Edits(s3test.TestCase):
         (self.directory / "a").unlink()
         self.assertEqual([self.keys(), self.bodies("a")], [["z/z"], [b"1"]])
         run("rm", "-r", self.directory)
+
+    def test_a_file_that_stays_under_a_temporary_name_is_kept(self):
+        self.enable_versioning()
+        path = self.directory / "notes~"
+        path.write_bytes(b"passing")
+        path.unlink()
+        path.write_bytes(b"staying")
+        s3test.wait_until(lambda: time.time() > path.stat().st_ctime + 11, "the file is old")
+        path.unlink()
+        self.assertEqual(self.bodies("notes~"), [b"staying"])
 
     def test_rsync_prunes_a_bucket_but_not_its_history(self):
         self.enable_versioning()
