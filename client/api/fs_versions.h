@@ -24,11 +24,13 @@ MUST_CHECK int fs_versions_keep(struct client *client,
                                 uint64_t ino,
                                 bool is_emptied);
 
-/* fs_remove() of a non-directory, and fs_rename(). */
+/* fs_remove() of a non-directory, and fs_rename(). A thread that
+ * `removes_trees` gives a bucket no history if it has none. */
 MUST_CHECK int fs_versions_unlink(struct client *client,
                                   pid_t pid,
                                   uint64_t parent,
-                                  const char *name);
+                                  const char *name,
+                                  bool (*removes_trees)(uint32_t thread));
 MUST_CHECK int fs_versions_rename(const struct fs_caller *caller,
                                   uint64_t parent,
                                   const char *name,

@@ -86,10 +86,11 @@ static bool is_scratch(const struct copy *copy, enum version_fate fate)
     const char *key = copy->key->text;
     const enum scratch_kind kind = scratch_name_kind(key);
     const int64_t now_ns = clock_real_ns();
+    bool is_removed = fate == VERSION_REMOVED || fate == VERSION_SWEPT;
     bool is_young = copy->file.ctime_ns > now_ns - SCRATCH_AGE_MAX_NS &&
                     copy->file.ctime_ns < now_ns + SCRATCH_AGE_MAX_NS;
 
-    return ((fate == VERSION_REMOVED && kind == SCRATCH_LIKELY && is_young) ||
+    return ((is_removed && kind == SCRATCH_LIKELY && is_young) ||
             (fate == VERSION_MOVED && kind != SCRATCH_NONE)) &&
            copy->version.annotation->object->key_hash !=
                version_id_hash_key(key);
@@ -477,8 +478,8 @@ static int attempt(struct copy *copy, uint64_t ino, enum version_fate fate)
     if (!is_worth_keeping(copy, fate)) {
         return 0;
     }
-    rc = find_place(copy, fate != VERSION_REMOVED);
-    if (rc == -ENOENT && fate == VERSION_REMOVED) {
+    rc = find_place(copy, fate != VERSION_SWEPT);
+    if (rc == -ENOENT && fate == VERSION_SWEPT) {
         return 0;
     }
     rc = rc != 0 ? rc : read_entries(copy);

@@ -7,9 +7,10 @@
 enum version_fate {
     VERSION_EDITED,   /* the copy adds to the usage, so quotas apply */
     VERSION_REPLACED, /* as a whole */
-    /* Kept only if the bucket has a history: `rm -r` of the bucket would fail
-     * if the history came back after its removal. */
     VERSION_REMOVED,
+    /* Removed with a tree. Kept only if the bucket has a history: `rm -r` of
+     * the bucket would fail if the history came back after its removal. */
+    VERSION_SWEPT,
     /* Its bytes stay under another name, so it is kept only if it has an id
      * from a gateway. Quotas apply. */
     VERSION_MOVED,

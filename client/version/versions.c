@@ -83,13 +83,17 @@ int fs_versions_keep(struct client *client, uint64_t ino, bool is_emptied)
 int fs_versions_unlink(struct client *client,
                        pid_t pid,
                        uint64_t parent,
-                       const char *name)
+                       const char *name,
+                       bool (*removes_trees)(uint32_t thread))
 {
     struct fs_mutex *mutex = NULL;
     struct subject subject;
     int rc = examine(client, (struct fs_name){ parent, name }, 0, &subject);
+    const enum version_fate fate =
+        subject.is_key && removes_trees((uint32_t)pid) ? VERSION_SWEPT
+                                                       : VERSION_REMOVED;
 
-    rc = rc != 0 ? rc : keep(client, &subject, 0, VERSION_REMOVED, &mutex);
+    rc = rc != 0 ? rc : keep(client, &subject, 0, fate, &mutex);
     rc = rc != 0 ? rc : fs_remove(client, pid, parent, name, false);
     fs_whole_unlock(mutex);
     return rc;

@@ -30,7 +30,7 @@ static bool has_recursive_option(uint32_t thread)
     return has;
 }
 
-static bool removes_trees(uint32_t thread)
+bool history_guard_removes_trees(uint32_t thread)
 {
     char program[CALLER_PROGRAM_SIZE];
 
@@ -46,7 +46,7 @@ int history_guard_check(struct client *client,
 {
     int rc = fs_versions_check_erasure(client, parent, name);
 
-    return rc == -EPERM && removes_trees(thread) ? 0 : rc;
+    return rc == -EPERM && history_guard_removes_trees(thread) ? 0 : rc;
 }
 
 bool history_guard_hides(struct client *client,

@@ -13,6 +13,9 @@
 
 struct client;
 
+/* Whether the thread's program is one of those three. */
+bool history_guard_removes_trees(uint32_t thread);
+
 /* Call before `thread` removes a name. Errors: -EPERM; those of
  * client/api/fs_versions.h */
 MUST_CHECK int history_guard_check(struct client *client,

@@ -255,7 +255,8 @@ static void remove_name(fuse_req_t req,
 
     if (rc == 0) {
         rc = is_directory ? fs_remove(client, pid, ino, name, true)
-                          : fs_versions_unlink(client, pid, ino, name);
+                          : fs_versions_unlink(client, pid, ino, name,
+                                               history_guard_removes_trees);
     }
     ops_reply_error(req, note_change(req, parent, name, rc));
 }

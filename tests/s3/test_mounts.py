@@ -147,6 +147,18 @@ class Edits(s3test.TestCase):
         self.assertEqual([self.keys(), self.bodies("a")], [["z/z"], [b"1"]])
         run("rm", "-r", self.directory)
 
+    def test_a_removal_begins_a_missing_history(self):
+        self.enable_versioning()
+        outside = s3test.MOUNTED_BUCKETS.parent / self.bucket
+        for key, remove in ("a", os.unlink), ("b", lambda path: path.rename(outside)):
+            self.put(key, b"1")
+            run("rm", "-r", self.directory / ".gabion-s3")
+            remove(self.directory / key)
+            self.assertEqual(self.bodies(key), [b"1"])
+        outside.unlink()
+        self.put("c", b"1")
+        run("rm", "-r", self.directory / ".gabion-s3", self.directory)
+
     def test_a_file_that_stays_under_a_temporary_name_is_kept(self):
         self.enable_versioning()
         path = self.directory / "notes~"
