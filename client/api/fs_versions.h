@@ -45,6 +45,21 @@ MUST_CHECK int fs_versions_check_erasure(struct client *client,
                                          uint64_t parent,
                                          const char *name);
 
+/* Call before a rename. Errors: -EPERM the new name is an entry of a history,
+ * and the file is another version */
+MUST_CHECK int fs_versions_check_replacement(struct client *client,
+                                             uint64_t parent,
+                                             const char *name,
+                                             uint64_t new_parent,
+                                             const char *new_name);
+
+/* Call before fs_versions_keep(). Errors: -EPERM the write would change an
+ * entry of a history; only then are the outputs set, to those of the entry */
+MUST_CHECK int fs_versions_check_write(struct client *client,
+                                       uint64_t ino,
+                                       uint64_t *ret_size,
+                                       int64_t *ret_mtime_ns);
+
 /* Call before a lookup. Errors: -EACCES the name is an entry of a history, and
  * the caller may not search a directory of its key */
 MUST_CHECK int fs_versions_check_lookup(const struct fs_caller *caller,

@@ -1,6 +1,7 @@
 client_sources += files(
   'grants.c',
   'version_copy.c',
+  'version_entry.c',
   'version_guard.c',
   'version_key.c',
   'version_search.c',

@@ -6,13 +6,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/memory/arena.h"
 #include "common/object/policy.h"
 
+#include "client/annotation/history_position.h"
 #include "client/annotation/scratch_name.h"
 #include "client/annotation/version_id.h"
 #include "client/whole/whole_impl.h"
@@ -366,8 +366,8 @@ static int add_entry(struct copy *copy)
     bool replaces = former->ino != 0 && former->ino == copy->newest.ino;
     const uint64_t position =
         replaces ? copy->highest
-                 : MAX(version_id_lowest_position(copy->version.id),
-                       copy->highest + 1);
+                 : history_position_above(copy->highest, copy->version.id,
+                                          copy->version.file_id);
     struct inode_change unlinked = { 0 };
     int rc;
 

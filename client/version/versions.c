@@ -139,6 +139,10 @@ int fs_versions_rename(const struct fs_caller *caller,
     if (rc == 0 && !from.is_key && !from.is_directory) {
         rc = fs_versions_check_erasure(client, parent, name);
     }
+    if (rc == 0 && (flags & RENAME_NOREPLACE) == 0) {
+        rc = fs_versions_check_replacement(client, parent, name, new_parent,
+                                           new_name);
+    }
     if (rc == 0 && from.is_key) {
         rc = keep(client, &from, 0, fate_of_source(&from, &to, flags), &mutex);
     }

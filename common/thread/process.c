@@ -235,6 +235,32 @@ bool process_has_direct_io(pid_t thread)
     return is_found;
 }
 
+bool process_has_file_like(pid_t thread, uint64_t size, struct timespec mtime)
+{
+    char path[64];
+    const struct dirent *entry;
+    bool is_found = false;
+    DIR *directory;
+
+    (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)thread);
+    directory = opendir(path);
+    if (directory == NULL) {
+        return false;
+    }
+    while (!is_found && (entry = next_entry(directory)) != NULL) {
+        struct statx known;
+
+        is_found = statx(dirfd(directory), entry->d_name, AT_STATX_DONT_SYNC,
+                         STATX_TYPE | STATX_SIZE | STATX_MTIME, &known) == 0 &&
+                   S_ISREG(known.stx_mode) && known.stx_size == size &&
+                   known.stx_mtime.tv_sec == mtime.tv_sec &&
+                   (known.stx_mtime.tv_nsec == mtime.tv_nsec ||
+                    known.stx_mtime.tv_nsec == 0);
+    }
+    (void)closedir(directory);
+    return is_found;
+}
+
 static bool is_file(int at, const char *name, dev_t device, uint64_t number)
 {
     struct statx known;

@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/types.h>
+#include <time.h>
 
 /* Open /proc/THREAD/NAME. NULL: the thread is gone or not visible. */
 FILE *process_open(pid_t thread, const char *name);
@@ -55,6 +56,10 @@ void process_set_free(struct process_set *set);
 /* Whether the thread's process has a descriptor with O_DIRECT. False if it is
  * not visible. */
 bool process_has_direct_io(pid_t thread);
+
+/* Whether the thread has a descriptor of a regular file with this size and
+ * mtime, or with that mtime in whole seconds. Uses only cached attributes. */
+bool process_has_file_like(pid_t thread, uint64_t size, struct timespec mtime);
 
 /* Whether the descriptor's file has this st_dev, unless that is 0, and this
  * st_ino. Uses only cached attributes. */

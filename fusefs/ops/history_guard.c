@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/thread/process.h"
+#include "common/timespec.h"
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/snapdir.h"
 
@@ -47,6 +48,22 @@ int history_guard_check(struct client *client,
     int rc = fs_versions_check_erasure(client, parent, name);
 
     return rc == -EPERM && history_guard_removes_trees(thread) ? 0 : rc;
+}
+
+int history_guard_check_write(struct client *client,
+                              uint32_t thread,
+                              uint64_t ino,
+                              bool is_rewritten)
+{
+    uint64_t size = 0;
+    int64_t mtime_ns = 0;
+    int rc = fs_versions_check_write(client, ino, &size, &mtime_ns);
+
+    return rc == -EPERM && is_rewritten &&
+                   process_has_file_like((pid_t)thread, size,
+                                         timespec_of_ns(mtime_ns))
+               ? 0
+               : rc;
 }
 
 bool history_guard_hides(struct client *client,

@@ -23,6 +23,15 @@ MUST_CHECK int history_guard_check(struct client *client,
                                    uint64_t parent,
                                    const char *name);
 
+/* Call before `thread` opens a file for writing, or truncates it by its name.
+ * A repeated `cp -a` rewrites each entry, so an open with O_TRUNC is allowed
+ * while the thread has a file of the entry's size and mtime open.
+ * Errors: -EPERM; those of client/api/fs_versions.h */
+MUST_CHECK int history_guard_check_write(struct client *client,
+                                         uint32_t thread,
+                                         uint64_t ino,
+                                         bool is_rewritten);
+
 /* Whether a listing for `thread` must omit the name. */
 bool history_guard_hides(struct client *client,
                          uint32_t thread,

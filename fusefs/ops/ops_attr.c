@@ -5,6 +5,7 @@
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/echo_gate.h"
 #include "fusefs/ops/echo_reply.h"
+#include "fusefs/ops/history_guard.h"
 #include "fusefs/ops/ops.h"
 
 #include "client/api/fs_grants.h"
@@ -129,14 +130,18 @@ static void serve_setattr(const void *argument)
     struct fs_setattr set = request->set;
     bool truncates = (set.valid & FUSE_SET_ATTR_SIZE) != 0;
     struct fs_attr attr;
-    int rc;
+    int rc = 0;
 
     if (set.valid == 0) {
         complete_empty(&caller, &set);
     }
-    rc = truncates && set.file == NULL
-             ? fs_versions_keep(caller.client, request->ino, set.size == 0)
-             : 0;
+    if (truncates && set.file == NULL) {
+        rc = history_guard_check_write(caller.client, (uint32_t)caller.pid,
+                                       request->ino, false);
+        rc = rc != 0
+                 ? rc
+                 : fs_versions_keep(caller.client, request->ino, set.size == 0);
+    }
     rc = rc != 0 ? rc : fs_grants_setattr(&caller, request->ino, &set, &attr);
     if (truncates && (rc != 0 || request->is_alias)) {
         fs_cache_miss_truncation(caller.client, request->ino);

@@ -8,6 +8,7 @@
 #include "fusefs/ops/caller.h"
 #include "fusefs/ops/echo_gate.h"
 #include "fusefs/ops/echo_reply.h"
+#include "fusefs/ops/history_guard.h"
 #include "fusefs/ops/intake.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/overlay.h"
@@ -49,9 +50,12 @@ void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         return;
     }
     fs_cache_note_use(caller.client, (uint32_t)caller.pid, ino);
-    rc = alias_is(node) && alias_note_open(node)
-             ? -ESTALE
-             : fs_open(&caller, ino, fi->flags, &file);
+    rc = alias_is(node) && alias_note_open(node) ? -ESTALE : 0;
+    if (rc == 0 && (fi->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY) {
+        rc = history_guard_check_write(caller.client, (uint32_t)caller.pid, ino,
+                                       (fi->flags & O_TRUNC) != 0);
+    }
+    rc = rc != 0 ? rc : fs_open(&caller, ino, fi->flags, &file);
     if ((fi->flags & O_TRUNC) != 0 && (rc != 0 || alias_is(node))) {
         fs_cache_miss_truncation(caller.client, ino);
     }

@@ -2,10 +2,9 @@
  * describes. history_edit.c carries them out. */
 #include "gateway/store/versioning.h"
 
-#include <sys/param.h>
-
 #include "cluster/meta/ino.h"
 
+#include "client/annotation/history_position.h"
 #include "gateway/store/history.h"
 #include "gateway/store/history_edit.h"
 #include "gateway/store/intent.h"
@@ -127,8 +126,9 @@ static uint64_t position_of_current(const struct change *change,
     if (newest != NULL && is_current(change, newest)) {
         return newest->position;
     }
-    return MAX(version_id_lowest_position(change->current->version),
-               newest != NULL ? newest->position + 1 : 1);
+    return history_position_above(newest != NULL ? newest->position : 0,
+                                  change->current->version,
+                                  change->current->file_id);
 }
 
 /* Remove the entry of a version that a mount has made current again.

@@ -210,6 +210,18 @@ class Edits(s3test.TestCase):
         run("mv", self.directory, other / "bucket")
         self.assertFalse(self.directory.exists())
 
+    def test_an_older_version_gets_no_other_bytes(self):
+        self.enable_versioning()
+        for body in b"1", b"2":
+            self.put("k", body)
+        entry, = (self.directory / ".gabion-s3/versions").iterdir()
+        other = self.directory / "other"
+        other.write_bytes(b"other")
+        for change in (lambda: shutil.copyfile(other, entry), lambda: entry.open("ab"),
+                       lambda: os.truncate(entry, 0), lambda: other.rename(entry)):
+            self.assertRaises(PermissionError, change)
+        self.assertEqual(self.bodies("k"), [b"2", b"1"])
+
     def test_a_write_through_another_link_keeps_the_version(self):
         self.enable_versioning()
         outside = s3test.MOUNTED_BUCKETS.parent / self.bucket

@@ -243,6 +243,35 @@ class Restore(s3test.TestCase):
             self.assertEqual(
                 self.s3.get_object_lock_configuration(Bucket=name)["ObjectLockConfiguration"], lock)
 
+    def test_a_copy_into_another_bucket_adds_to_its_versions(self):
+        def fill(mark):
+            self.bucket = self.new_bucket()
+            directory = s3test.MOUNTED_BUCKETS / self.bucket
+            bodies = [mark + str(i).encode() for i in range(4)]
+            self.put("k", bodies[0])
+            self.enable_versioning()
+            self.put("k", bodies[1])
+            for body in bodies[2:]:
+                (directory / "k").write_bytes(body)
+            self.put("first", b"1")
+            (directory / "written").write_bytes(mark)
+            (directory / "written").write_bytes(mark + b"!")
+            return directory, {*bodies[1:], mark, mark + b"!", b"1"}
+
+        source, added = fill(b"source")
+        saved = self.temporary_directory() / "saved"
+        run("cp", "-a", source, saved)
+        for command in ["cp", "-a"], ["rsync", "-aXI"]:
+            target, own = fill(b"own")
+            for origin in source, source, saved:
+                run(*command, f"{origin}/.", target)
+                versions = self.s3.list_object_versions(Bucket=self.bucket)["Versions"]
+                self.assertEqual({self.get(entry["Key"], VersionId=entry["VersionId"])
+                                  for entry in versions if entry["VersionId"] != "null"},
+                                 own | added, command)
+                self.assertIn(b"own0", [path.read_bytes()
+                                        for path in target.glob(".gabion-s3/versions/*")])
+
     def test_only_root_has_the_attribute(self):
         self.put("k")
         path = self.directory / "k"
