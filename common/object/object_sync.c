@@ -519,6 +519,7 @@ static bool should_give_up(const struct sync *sync)
 
 static int run(struct sync *sync, bool is_patient)
 {
+    /* cppcheck-suppress ctuuninitvar ; only its arrays are set later */
     struct object_writer *writer = sync->writer;
     struct block_io *io = writer->objio->config.io;
     int64_t pause_ms = RETRY_MS_MIN;
