@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/meta/temporary_name.h"
 #include "common/clock.h"
@@ -24,6 +25,9 @@
 
 /* How long a file may wait for its rename under an unlikely scratch name. */
 #define UNLIKELY_MS 5000
+
+/* The longest pause between attempts on a file that has other hard links. */
+#define LINKED_PAUSE_MS 60000
 
 #define UNKNOWN_PATH "?"
 
@@ -291,24 +295,40 @@ int closed_files_read(struct closed_files *files, int64_t deadline_ms)
 
 /* ----------------------------------------------------------------- locking */
 
+/* Whether a mount has copied or linked a file that is not of this bucket. */
+static bool is_import(const struct bucket *bucket, const struct object *object)
+{
+    const struct object_admission *admission = &object->admission;
+    bool is_home = admission->bucket_created_ns != 0
+                       ? admission->bucket_created_ns == bucket_identity(bucket)
+                       : admission->bucket_ino == bucket->info.ino;
+
+    return !is_home && (object->file_id != object->info.ino ||
+                        object->info.arrived_ns != 0);
+}
+
 /* Whether a mount has made this version. A gateway has decided on the lock of
- * an upload, and a copy with its record is still that version. */
-static bool is_new_version(const struct object *object,
-                           const char *key,
+ * an upload to this bucket, and a restored copy is still that version. */
+static bool is_new_version(const struct s3_request *request,
+                           const struct object *object,
                            enum object_place place,
                            bool is_renamed)
 {
+    if (is_import(request->bucket, object)) {
+        return true;
+    }
     if (place == OBJECT_IN_HISTORY) {
         return is_renamed || (object->version & OBJECT_VERSION_DERIVED) != 0;
     }
     return !object->claim.is_intact ||
-           object->claim.key_hash != key_hash(key) ||
+           object->claim.key_hash != key_hash(request->key) ||
            (is_renamed && object->file_id == object->info.ino);
 }
 
-/* Errors: -ENOENT there is nothing to lock; -EAGAIN */
+/* Errors: -ENOENT there is nothing to lock; -EMLINK not yet; -EAGAIN */
 static int lock_file(struct s3_request *request,
-                     const Gabion__S3__OpenChange *file)
+                     const Gabion__S3__OpenChange *file,
+                     bool may_wait)
 {
     const char *path =
         arena_copy(request->arena, file->path.data, file->path.len);
@@ -344,12 +364,15 @@ static int lock_file(struct s3_request *request,
     }
     object_identify(&object, request->key, place);
     if (object.is_delete_marker ||
-        !is_new_version(&object, request->key, place, file->old_path.len > 0)) {
+        !is_new_version(request, &object, place, file->old_path.len > 0)) {
         return -ENOENT;
     }
     error = retention_get_default(request, &retain.retention);
     if (error == S3_OK) {
         error = retention_change(request, &object, &retain);
+    }
+    if (error == S3_INVALID_REQUEST && info.n_links > 1 && may_wait) {
+        return -EMLINK;
     }
     if (error == S3_INVALID_REQUEST || error == S3_ACCESS_DENIED) {
         log_warn("a file gets no default retention path=%s error=\"%s\"",
@@ -358,6 +381,27 @@ static int lock_file(struct s3_request *request,
         return -ENOENT;
     }
     return error == S3_OK ? 0 : error == S3_NO_SUCH_VERSION ? -ENOENT : -EAGAIN;
+}
+
+/* The feed does not show when a file loses a link outside the buckets. So a
+ * linked file is tried for a day, with growing pauses. */
+static int try_file(const struct closed_files *files,
+                    struct s3_request *request,
+                    struct open_change *file)
+{
+    const int64_t age_ms =
+        llabs(clock_real_ns() - file->stored->time_ns) / (NS_PER_S / MS_PER_S);
+    int rc;
+
+    if (clock_mono_ms() < file->retry_ms ||
+        may_be_renamed(files, request->arena, file->stored)) {
+        return -EAGAIN;
+    }
+    rc = lock_file(request, file->stored, age_ms < files->day_ms);
+    if (rc == -EMLINK) {
+        file->retry_ms = clock_mono_ms() + MIN(age_ms / 4, LINKED_PAUSE_MS);
+    }
+    return rc;
 }
 
 /* A file that is open again is added again by its close. */
@@ -377,9 +421,7 @@ int closed_files_lock_due(struct closed_files *files)
         assert(oldest->stored->kind == OPEN_WRITE);
         if (!oldest->stored->is_of_command &&
             !feed_is_open(files->feed, oldest->stored->ino)) {
-            rc = may_be_renamed(files, &arena, oldest->stored)
-                     ? -EAGAIN
-                     : lock_file(&request, oldest->stored);
+            rc = try_file(files, &request, oldest);
         }
         arena_close(&arena);
         if (rc == 0 || rc == -ENOENT) {

@@ -18,6 +18,7 @@ struct open_change {
     struct hash_link by_inode; /* only for the OPEN_WRITE of a file */
     TAILQ_ENTRY(open_change) by_age;
     int64_t added_ms;
+    int64_t retry_ms; /* for the caller; starts as 0, and is not stored */
     Gabion__S3__OpenChange *stored; /* owned */
 };
 

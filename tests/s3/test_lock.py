@@ -274,6 +274,30 @@ class Mount(LockTestCase):
         self.assertImmutable(self.directory / "rsync/sub/file")
         self.assertNotIn("ObjectLockMode", self.head("earlier"))
 
+    def test_a_copy_gets_the_default_unless_it_restores_an_upload(self):
+        saved, outside = self.temporary_directory(), self.new_bucket()
+        version = self.put("restored", b"data")["VersionId"]
+        run("cp", "-a", self.directory / "restored", saved)
+        self.delete("restored", version)
+        self.set_default(Mode="GOVERNANCE", Days=1)
+        run("cp", "-a", saved / "restored", self.directory)
+        for key, *command in ("cp", "cp", "-a"), ("rsync", "rsync", "-aX"):
+            self.s3.put_object(Bucket=outside, Key=key, Body=b"data")
+            run(*command, s3test.MOUNTED_BUCKETS / outside / key, self.directory)
+        self.await_default("cp", "rsync")
+        self.assertNotIn("ObjectLockMode", self.head("restored"))
+
+    def test_a_linked_file_gets_the_default_once_it_has_one_name(self):
+        outside = s3test.MOUNTED_BUCKETS / self.new_bucket()
+        self.set_default(Mode="GOVERNANCE", Days=1)
+        (outside / "k").write_bytes(b"data")
+        os.link(outside / "k", self.directory / "linked")
+        for key in "later", "last":
+            (self.directory / key).write_bytes(b"data")
+            self.await_default(key)
+        (outside / "k").unlink()
+        self.await_default("linked")
+
     def test_no_name_escapes_the_default(self):
         self.set_default(Mode="GOVERNANCE", Days=1)
         words, temporary = ["sediments", ".env.backup"], ["a.tmp", ".a.Ab3dE9", ".~tmp~/a"]
