@@ -17,6 +17,14 @@ MUST_CHECK int fs_grants_rename(const struct fs_caller *caller,
                                 struct fs_name to,
                                 unsigned flags);
 
+/* A file also leaves its bucket if it loses its last name there, and has a hard
+ * link elsewhere. Before a name is removed, get its inode if that may happen,
+ * and otherwise 0. Pass that on once the name is gone. */
+uint64_t fs_grants_before_unlink(struct client *client, struct fs_name name);
+void fs_grants_after_unlink(struct client *client,
+                            uint64_t parent,
+                            uint64_t ino);
+
 /* fs_setattr(). */
 MUST_CHECK int fs_grants_setattr(const struct fs_caller *caller,
                                  uint64_t ino,

@@ -12,6 +12,7 @@
 #include "client/api/fs_versions.h"
 #include "client/fs/fs_impl.h"
 #include "client/version/version_key.h"
+#include "client/whole/whole_impl.h"
 
 #define ATTEMPTS_MAX 10u
 #define READ_ALL     (S_IRUSR | S_IRGRP | S_IROTH)
@@ -126,14 +127,98 @@ static int end_tree(struct client *client, uint64_t ino)
     return rc == -ENOENT ? 0 : rc;
 }
 
-static void end_after_change(struct client *client, uint64_t ino)
+static void report(uint64_t ino, int rc)
 {
-    int rc = ino != 0 && !client->is_squashed ? end_tree(client, ino) : 0;
-
     if (rc != 0) {
         log_warn("cannot remove ended S3 grants ino=%" PRIu64 " error=\"%s\"",
                  ino, err_text(rc));
     }
+}
+
+static void end_after_change(struct client *client, uint64_t ino)
+{
+    report(ino, ino != 0 && !client->is_squashed ? end_tree(client, ino) : 0);
+}
+
+static const Gabion__S3__Annotation *unpack(struct arena *arena,
+                                            const struct fs_info *info)
+{
+    return arena_unpack(arena, &gabion__s3__annotation__descriptor,
+                        info->annotation.data, info->annotation.size);
+}
+
+/* Whether the file's record names this bucket, or none. */
+static bool may_be_home(const struct fs_info *file, const struct fs_info *bucket)
+{
+    struct arena arena = { 0 };
+    const Gabion__S3__Annotation *record = unpack(&arena, file);
+    const Gabion__S3__Annotation *settings = unpack(&arena, bucket);
+    const Gabion__S3__Admission *admission =
+        record != NULL && record->object != NULL ? record->object->admission
+                                                 : NULL;
+    bool may_be =
+        admission == NULL || admission->bucket_ino == bucket->ino ||
+        (admission->bucket_created_ns != 0 && settings != NULL &&
+         settings->bucket != NULL &&
+         admission->bucket_created_ns == settings->bucket->created_ns);
+
+    arena_close(&arena);
+    return may_be;
+}
+
+/* Errors: -EEXIST the file has a name in the bucket */
+static int check_outside(struct client *client, uint64_t ino, uint64_t bucket)
+{
+    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    Gabion__InodeInfo *info = NULL;
+    int rc;
+
+    query.ino = ino;
+    query.wants_names = true;
+    rc = whole_inspect(client, &query, &info);
+    for (size_t i = 0; rc == 0 && i < info->n_link; i++) {
+        uint64_t found;
+
+        rc = version_key_find_bucket(client, info->link[i]->parent, bucket,
+                                     &found);
+        rc = rc == 0 && found == bucket ? -EEXIST : rc;
+    }
+    gabion__inode_info__free_unpacked(info, NULL);
+    return rc;
+}
+
+uint64_t fs_grants_before_unlink(struct client *client, struct fs_name name)
+{
+    uint64_t ino = inode_name_find(client->inodes, name.parent, name.name);
+    struct inode *inode = ino != 0 ? inode_find(client->inodes, ino) : NULL;
+    bool may_leave = inode != NULL && S_ISREG(inode_info(inode).mode) &&
+                     inode_info(inode).n_links > 1 &&
+                     inode_last_attr(inode).has_annotation;
+
+    inode_put(inode);
+    return may_leave && !client->is_squashed ? ino : 0;
+}
+
+void fs_grants_after_unlink(struct client *client,
+                            uint64_t parent,
+                            uint64_t ino)
+{
+    struct fs_info file = { 0 }, bucket = { 0 };
+    uint64_t top = 0;
+    int rc = ino != 0 ? version_key_find_bucket(client, parent, parent, &top)
+                      : 0;
+
+    if (rc == 0 && top != 0) {
+        rc = fs_whole_stat(client, ino, &file);
+        rc = rc != 0 ? rc : fs_whole_stat(client, top, &bucket);
+        if (rc == 0 && may_be_home(&file, &bucket)) {
+            rc = check_outside(client, ino, top);
+            rc = rc != 0 ? rc : end_inode(client, &file);
+        }
+    }
+    fs_info_clear(&file);
+    fs_info_clear(&bucket);
+    report(ino, rc == -ENOENT || rc == -EEXIST ? 0 : rc);
 }
 
 /* Get the inode of a name if a move to `directory` takes it out of a bucket,
@@ -171,6 +256,7 @@ int fs_grants_rename(const struct fs_caller *caller,
                      unsigned flags)
 {
     struct client *client = caller->client;
+    const uint64_t replaced = fs_grants_before_unlink(client, to);
     uint64_t moved = 0, exchanged = 0;
     int rc = 0;
 
@@ -187,6 +273,7 @@ int fs_grants_rename(const struct fs_caller *caller,
     if (rc == 0) {
         end_after_change(client, moved);
         end_after_change(client, exchanged);
+        fs_grants_after_unlink(client, to.parent, replaced);
     }
     return rc;
 }

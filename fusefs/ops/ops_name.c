@@ -249,6 +249,8 @@ static void remove_name(fuse_req_t req,
     struct client *client = ops_begin(req);
     const pid_t pid = fuse_req_ctx(req)->pid;
     const uint64_t ino = ops_ino(client, parent);
+    const struct fs_name entry = { ino, name };
+    const uint64_t linked = fs_grants_before_unlink(client, entry);
     int rc = ops_is_snapshot(req, parent)
                  ? -EROFS
                  : history_guard_check(client, (uint32_t)pid, ino, name);
@@ -258,6 +260,7 @@ static void remove_name(fuse_req_t req,
                           : fs_versions_unlink(client, pid, ino, name,
                                                history_guard_removes_trees);
     }
+    fs_grants_after_unlink(client, ino, rc == 0 ? linked : 0);
     ops_reply_error(req, note_change(req, parent, name, rc));
 }
 

@@ -9,10 +9,12 @@
  *
  * A directory with an administrator's rule stays, as in pruning. Otherwise the
  * owner could shed the rule by creating the bucket again. */
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "gateway/access/admission.h"
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/bucket/handlers.h"
 #include "gateway/bucket/key_walk.h"
@@ -57,20 +59,36 @@ static bool is_too_long(const char *key)
            !text_starts_with(key, INTENT_KEY);
 }
 
+/* Apply A6 to the name of a directory. Errors: ADMISSION_REFUSED */
+static int check_permitted(struct s3_request *request, const char *key)
+{
+    struct admission_view view = admission_view_of(request, request->bucket);
+
+    assert(key[0] != '\0' && key[strlen(key) - 1] == '/');
+    return text_starts_with(key, STORE_RESERVED_NAME "/")
+               ? 0
+               : admission_check_key(
+                     &view, arena_copy(request->arena, key, strlen(key) - 1),
+                     true);
+}
+
 /* Errors: -ENOTEMPTY `*ret_key` is the first entry that prevents the deletion.
- * If its rule is the reason, `*ret_rule` is set too. */
+ * If its rule is the reason, `*ret_rule` is set too. ADMISSION_REFUSED the
+ * bucket is empty, but its owner could not remove a directory on a mount. */
 static int find_content(struct s3_request *request,
                         struct key_walk *walk,
                         const char **ret_key,
                         enum property *ret_rule)
 {
+    int refusal = 0;
+
     for (;;) {
         struct fs_info info = { 0 };
         struct key_entry entry;
         int rc = key_walk_next(walk, &entry);
 
         if (rc != 0 || entry.key == NULL) {
-            return rc;
+            return rc != 0 ? rc : refusal;
         }
         if (strcmp(entry.key, UPLOADS_KEY) == 0) {
             key_walk_seek(walk, page_after_prefix(request->arena, UPLOADS_KEY,
@@ -85,6 +103,9 @@ static int find_content(struct s3_request *request,
                                         ret_rule);
         }
         fs_info_clear(&info);
+        if (rc == 0 && refusal == 0) {
+            refusal = check_permitted(request, entry.key);
+        }
         if (rc != 0 && rc != -ENOENT) {
             *ret_key = arena_strdup(request->arena, entry.key);
             return rc;
@@ -111,6 +132,11 @@ static enum s3_error check_empty(struct s3_request *request)
         rc = protection_check_rules(config.client, config.root, &rule);
     }
     key_walk_free(walk);
+    if (rc == ADMISSION_REFUSED) {
+        return s3_fail(request, S3_ACCESS_DENIED,
+                       "The bucket contains a directory that its owner may not "
+                       "remove on a mount.");
+    }
     if (rc != -ENOTEMPTY) {
         return s3_fail_errno(request, rc);
     }

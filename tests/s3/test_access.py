@@ -771,6 +771,24 @@ class Mounts(AccessTestCase):
             self.other.put_object_acl(Bucket=self.bucket, Key="file", ACL="public-read")
             self.assertEqual(self.statuses("file"), [200])
 
+    def test_a_grant_ends_with_the_last_hard_link_in_its_bucket(self):
+        for key, (command, status) in enumerate([
+                ("ln $0 $1; rm $0; ln $1 $0", 403),
+                ("ln $0 $1; touch new; mv new $0; ln -f $1 $0", 403),
+                ("ln $0 $1; rm $1", 200), ("ln $0 new; rm $0; mv new $0", 200)]):
+            self.write(self.other, str(key), ACL="public-read")
+            s3test.run("sh", "-ec", command, str(key), self.source[1] / str(key),
+                       cwd=self.directory)
+            self.assertEqual(self.statuses(key), [status], command)
+
+    def test_deleting_a_bucket_removes_no_directory_that_the_owner_could_not(self):
+        (self.directory / "root/empty").mkdir(parents=True)
+        (self.directory / "root").chmod(0o700)
+        with self.denied():
+            self.other.delete_bucket(Bucket=self.bucket)
+        (self.directory / "root/empty").rmdir()
+        self.other.delete_bucket(Bucket=self.bucket)
+
     def test_a_named_entry_of_a_posix_acl_ends_a_grant(self):
         user = s3test.new_user("--owner", "5000:5001")
         self.other.put_bucket_acl(Bucket=self.bucket, ACL="public-read-write")
