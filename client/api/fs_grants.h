@@ -25,6 +25,11 @@ void fs_grants_after_unlink(struct client *client,
                             uint64_t parent,
                             uint64_t ino);
 
+/* Call before a directory is removed: client/version/version_seal.h has the
+ * reason and the errors. */
+MUST_CHECK int fs_grants_before_rmdir(struct client *client,
+                                      struct fs_name name);
+
 /* fs_setattr(). */
 MUST_CHECK int fs_grants_setattr(const struct fs_caller *caller,
                                  uint64_t ino,

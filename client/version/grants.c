@@ -148,7 +148,8 @@ static const Gabion__S3__Annotation *unpack(struct arena *arena,
 }
 
 /* Whether the file's record names this bucket, or none. */
-static bool may_be_home(const struct fs_info *file, const struct fs_info *bucket)
+static bool may_be_home(const struct fs_info *file,
+                        const struct fs_info *bucket)
 {
     struct arena arena = { 0 };
     const Gabion__S3__Annotation *record = unpack(&arena, file);
@@ -205,8 +206,8 @@ void fs_grants_after_unlink(struct client *client,
 {
     struct fs_info file = { 0 }, bucket = { 0 };
     uint64_t top = 0;
-    int rc = ino != 0 ? version_key_find_bucket(client, parent, parent, &top)
-                      : 0;
+    int rc =
+        ino != 0 ? version_key_find_bucket(client, parent, parent, &top) : 0;
 
     if (rc == 0 && top != 0) {
         rc = fs_whole_stat(client, ino, &file);
@@ -265,6 +266,10 @@ int fs_grants_rename(const struct fs_caller *caller,
         if (rc == 0 && (flags & RENAME_EXCHANGE) != 0) {
             rc = find_leaving(client, to, from.parent, &exchanged);
         }
+    }
+    if (rc == 0 && (flags & (RENAME_EXCHANGE | RENAME_NOREPLACE)) == 0 &&
+        inode_name_find(client->inodes, to.parent, to.name) != 0) {
+        rc = fs_grants_before_rmdir(client, to);
     }
     if (rc == 0) {
         rc = fs_versions_rename(caller, from.parent, from.name, to.parent,

@@ -4,6 +4,7 @@ client_sources += files(
   'version_entry.c',
   'version_guard.c',
   'version_key.c',
+  'version_seal.c',
   'version_search.c',
   'versions.c',
 )

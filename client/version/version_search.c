@@ -8,6 +8,7 @@
 
 #include "proto/wire.h"
 
+#include "client/version/version_seal.h"
 #include "client/whole/whole_impl.h"
 
 struct search {
@@ -102,6 +103,9 @@ static int keep_tree(const struct search *search, const struct version_key *key)
     if (rc == 0 && S_ISDIR(level->directory.mode) &&
         !level->directory.is_retained) {
         rc = visit_all(search->client, level->directory.ino, keep_child, level);
+        if (rc == 0 && version_seal_is_needed(&level->directory)) {
+            rc = version_seal(search->client, key, &level->directory);
+        }
     }
     fs_info_clear(&level->directory);
     free(level);

@@ -4,7 +4,8 @@
 
 #include "client/version/version_copy.h"
 
-/* Keep all files below the directory that has this key. */
+/* Keep all files below the directory that has this key, and seal the
+ * history of each closed directory: see version_seal.h. */
 MUST_CHECK int version_search_tree(struct client *client,
                                    const struct version_key *key,
                                    enum version_fate fate);

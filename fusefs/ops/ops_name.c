@@ -255,6 +255,9 @@ static void remove_name(fuse_req_t req,
                  ? -EROFS
                  : history_guard_check(client, (uint32_t)pid, ino, name);
 
+    if (rc == 0 && is_directory) {
+        rc = fs_grants_before_rmdir(client, entry);
+    }
     if (rc == 0) {
         rc = is_directory ? fs_remove(client, pid, ino, name, true)
                           : fs_versions_unlink(client, pid, ino, name,

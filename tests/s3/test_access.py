@@ -675,6 +675,28 @@ class Mounts(AccessTestCase):
         (self.directory / "k").rename(self.directory / "private/k")
         self.assertEqual(self.statuses("private/k"), [403])
 
+    def test_old_versions_stay_closed_when_their_directory_goes(self):
+        self.enable_versioning()
+        self.publish_all()
+        for number, (command, statuses) in enumerate([
+                ("mv p q", [200, 200]), ("chmod 700 p; mv p q", [200, 403]),
+                ("chmod 700 p; rm -r p", [200, 403]), ("chmod 700 p/*; mv p q", [200, 403]),
+                ("chmod 700 p; rm -r p/*; mkdir q; mv -T q p", [200, 403])]):
+            with self.subTest(command):
+                top, key = self.directory / str(number), f"{number}/p/{'d' * 220}/k"
+                self.write(self.other, key, ACL="public-read")
+                self.write(self.other, key)
+                (self.directory / key).with_name("j").write_text(f"secret{number}")
+                s3test.run("sh", "-ec", f"echo >$0; {command}", f"{key[2:-1]}j", cwd=top)
+                for old in self.kept(key) + self.kept(f"{key[:-1]}j"):
+                    self.assertEqual(self.statuses(old, user=self.other_user) + self.statuses(old),
+                                     statuses)
+                found = subprocess.run(["grep", "-rl", f"secret{number}", ".gabion-s3"], text=True,
+                                       cwd=self.directory, stdout=subprocess.PIPE,
+                                       timeout=s3test.TIMEOUT, check=True)
+                mode = (self.directory / found.stdout.strip()).stat().st_mode
+                self.assertEqual(mode & 0o004 != 0, statuses[1] == 200)
+
     def test_the_default_mode_of_a_directory_ends_no_grant(self):
         user = s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}/home")
         self.write(s3test.client(user), "home/k", ACL="public-read")
