@@ -16,7 +16,7 @@
  * nothing. */
 #define EXPIRY_CLOCK_TOLERANCE_MS INT64_C(300000)
 
-/* A further jump joins the newest one, which then waits anew. */
+/* A further jump joins the newest one, which then waits again. */
 #define EXPIRY_CLOCK_JUMPS_MAX 16u
 
 struct expiry_clock {
