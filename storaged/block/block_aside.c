@@ -1,6 +1,8 @@
 #include "storaged/block/block_aside.h"
 
 #include <errno.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "storaged/block/block_state.h"
 
@@ -13,9 +15,42 @@ int block_aside_set(struct block_store *store,
     int rc;
 
     set_aside_put(&store->aside, shard, request);
+    worker_wake(&store->flusher.worker);
     rc = space_measure(&store->space, &usage);
     *ret_result =
         (struct block_aside_result){ store->filesystem, usage.is_overdrawn };
+    return rc;
+}
+
+int block_aside_load(struct block_store *store)
+{
+    uint64_t *saved = store->saved_aside;
+    int rc = block_store_get_variables(store, VAR_ASIDE, SHARDS_MAX, saved);
+
+    for (uint32_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
+        set_aside_put(
+            &store->aside, i,
+            (struct set_aside_request){ .size = MIN(saved[i], SET_ASIDE_MAX) });
+    }
+    return rc;
+}
+
+int block_aside_save(struct block_store *store, bool *ret_has_grown)
+{
+    uint64_t sizes[SHARDS_MAX];
+    int rc;
+
+    *ret_has_grown = false;
+    set_aside_list(&store->aside, sizes);
+    if (memcmp(sizes, store->saved_aside, sizeof sizes) == 0 ||
+        block_store_has_failed(store)) {
+        return 0;
+    }
+    rc = block_store_set_variables(store, VAR_ASIDE, sizes, SHARDS_MAX);
+    for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
+        *ret_has_grown |= sizes[i] > store->saved_aside[i];
+        store->saved_aside[i] = sizes[i];
+    }
     return rc;
 }
 

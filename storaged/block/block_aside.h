@@ -1,5 +1,6 @@
-/* The space that a block store keeps free for preallocated ranges. Thread-safe.
- */
+/* The space that a block store keeps free for preallocated ranges. The sizes are
+ * saved in the index, so they are in force from the first put after a restart.
+ * Thread-safe, unless noted. */
 #pragma once
 
 #include "storaged/block/block_store.h"
@@ -15,6 +16,14 @@ MUST_CHECK int block_aside_set(struct block_store *store,
                                uint32_t shard,
                                struct set_aside_request request,
                                struct block_aside_result *ret_result);
+
+/* Restore the saved sizes, before the flusher starts. Any request replaces them.
+ * Errors: those of block_store_get_variables() */
+MUST_CHECK int block_aside_load(struct block_store *store);
+
+/* For the flusher: write the sizes to the index if they have changed.
+ * Errors: those of block_store_set_variables() */
+MUST_CHECK int block_aside_save(struct block_store *store, bool *ret_has_grown);
 
 /* As block_store_put(), for a block of a preallocated range that it has
  * refused. The block may use what is set aside. */

@@ -1,9 +1,11 @@
 #include "storaged/block/block_flusher.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
+#include "storaged/block/block_aside.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/direct_buf.h"
 #include "storaged/block/index_tx.h"
@@ -27,6 +29,9 @@
  * between the steps. */
 #define SHRINK_MS       5000
 #define SHRINK_PAUSE_MS 50
+
+/* The index is synced when more is set aside, but at most this often. */
+#define ASIDE_SYNC_MS 2000
 
 /* Open runs are checked for expiry at this interval. */
 #define RUNS_MS 1000
@@ -109,12 +114,32 @@ static void shrink_index(struct block_store *store)
             : 0;
 }
 
+/* Returns the delay until the next call. */
+static int64_t save_aside(struct block_store *store)
+{
+    struct block_flusher *flusher = &store->flusher;
+    bool has_grown;
+
+    if (block_aside_save(store, &has_grown) != 0) {
+        return RETRY_MS;
+    }
+    flusher->has_aside_grown |= has_grown;
+    if (flusher->has_aside_grown && clock_mono_ms() >= flusher->aside_ms) {
+        sync_index(store);
+        flusher->has_aside_grown = false;
+        flusher->aside_ms = clock_mono_ms() + ASIDE_SYNC_MS;
+    }
+    return flusher->has_aside_grown ? ASIDE_SYNC_MS : IDLE_MS;
+}
+
 /* worker_step */
 static int64_t step(void *context)
 {
     struct block_store *store = context;
     size_t n_rows = pending_count(&store->pending);
     bool is_due = clock_mono_ms() >= next_flush_ms(store);
+    int64_t aside_ms = save_aside(store);
+    int64_t delay_ms;
     bool has_runs;
 
     segment_set_start_writeback(&store->set);
@@ -137,10 +162,8 @@ static int64_t step(void *context)
     direct_buf_trim();
     has_runs = segment_set_close_runs(&store->set, true);
     segment_set_trim(&store->set);
-    if (has_runs && next_delay_ms(store) > RUNS_MS) {
-        return RUNS_MS;
-    }
-    return next_delay_ms(store);
+    delay_ms = next_delay_ms(store);
+    return MIN(MIN(delay_ms, aside_ms), has_runs ? RUNS_MS : IDLE_MS);
 }
 
 int block_flusher_start(struct block_store *store)

@@ -1,7 +1,7 @@
 /* The background thread of a block store. It moves pending rows to the index in
  * batches, starts kernel writeback during streaming puts, and syncs data that
  * no client has synced, so that a restart has little to scan. After deletions
- * it shrinks the index. */
+ * it shrinks the index. It also saves what is set aside. */
 #pragma once
 
 #include <stddef.h>
@@ -18,6 +18,8 @@ struct block_flusher {
     int64_t flush_ms;   /* earliest time to index a small batch of rows */
     uint64_t n_deletes; /* blocks deleted when it last shrank the index */
     int64_t shrink_ms;  /* when to shrink it next; 0: it needs no shrinking */
+    int64_t aside_ms;   /* the earliest time of a sync for what is set aside */
+    bool has_aside_grown; /* since the last such sync */
 };
 
 /* Errors: -EAGAIN no thread could be created. */

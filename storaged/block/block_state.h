@@ -36,6 +36,14 @@
 #include "storaged/state/set_aside.h"
 #include "storaged/state/space.h"
 
+/* The index variables that hold the instance after a clean close, and from the
+ * time it was opened. */
+#define VAR_CLOSED UINT32_MAX
+#define VAR_OPENED (UINT32_MAX - 1)
+
+/* The first of those that hold what is set aside, one for each shard. */
+#define VAR_ASIDE (VAR_OPENED - SHARDS_MAX)
+
 /* Size of the table of blocks for which a warning has been logged. */
 #define REPORTED_SLOTS 1024u
 
@@ -56,6 +64,7 @@ struct block_store {
     struct erase_tracker erase_tracker; /* what is being erased */
     struct space space;                 /* free disk space */
     struct set_aside aside;             /* of `space` */
+    uint64_t saved_aside[SHARDS_MAX];   /* the flusher's: as in the index */
     struct disk_scheduler scheduler;    /* paces background work */
     struct group_sync sync;             /* runs segment_set_sync() */
     struct block_flusher flusher;       /* the background thread */

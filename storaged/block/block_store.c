@@ -12,15 +12,11 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
+#include "storaged/block/block_aside.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_stamp.h"
 #include "storaged/block/index_tx.h"
 #include "storaged/block/recovery.h"
-
-/* The index variables that hold the instance after a clean close, and from the
- * time it was opened. */
-#define VAR_CLOSED UINT32_MAX
-#define VAR_OPENED (UINT32_MAX - 1)
 
 /* Failures. */
 
@@ -223,6 +219,9 @@ static int recover(struct block_store *store, bool is_new, struct errmsg *msg)
         rc = exchange_variable(store, VAR_OPENED, store->instance,
                                &store->last_instance);
     }
+    if (rc == 0) {
+        rc = block_aside_load(store);
+    }
     if (rc != 0) {
         errmsg_set(msg, "cannot update the block index %s: %s",
                    store->index_path, err_text(rc));
@@ -379,6 +378,7 @@ void block_store_prepare_exit(struct block_store *store)
 
 void block_store_close(struct block_store *store)
 {
+    bool has_grown;
     bool clean;
 
     if (store == NULL) {
@@ -388,6 +388,7 @@ void block_store_close(struct block_store *store)
     (void)segment_set_close_runs(&store->set, false);
     block_eraser_stop(store);
     clean = block_store_sync(store) == 0 && index_tx_flush(store) == 0 &&
+            block_aside_save(store, &has_grown) == 0 &&
             block_store_set_variables(store, VAR_CLOSED, &store->instance, 1) ==
                 0 &&
             block_index_sync(store->index) == 0;

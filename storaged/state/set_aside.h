@@ -1,16 +1,12 @@
 /* The disk space that a node keeps free for preallocated ranges, as the shards'
- * leaders have requested (docs/design/usage.md). It is only in memory, so they
- * repeat their requests. Thread-safe. */
+ * leaders have requested (docs/design/usage.md). A request is valid until the
+ * next one. Thread-safe. */
 #pragma once
 
 #include <pthread.h>
 #include <stdint.h>
 
 #include "cluster/validate/validate.h"
-
-/* A request ends after this time. A new leader cannot know that its predecessor
- * has failed to withdraw one. */
-#define SET_ASIDE_MS 60000
 
 /* The largest request. */
 #define SET_ASIDE_MAX (UINT64_C(1) << 55)
@@ -23,10 +19,9 @@ struct set_aside_request {
 
 /* Initialize with only `lock`. */
 struct set_aside {
-    _Atomic uint64_t total; /* may include requests that have ended */
+    _Atomic uint64_t total; /* of `requests` */
     pthread_mutex_t lock;   /* guards what follows, and changes of `total` */
     struct set_aside_request requests[SHARDS_MAX];
-    int64_t until_ms[SHARDS_MAX];
 };
 
 /* Replace the shard's request, unless that is the later one. */
@@ -34,5 +29,7 @@ void set_aside_put(struct set_aside *aside,
                    uint32_t shard,
                    struct set_aside_request request);
 
+void set_aside_list(struct set_aside *aside, uint64_t ret_sizes[SHARDS_MAX]);
+
 /* The sum of the requests, in bytes. `aside` may be NULL. */
-uint64_t set_aside_total(struct set_aside *aside);
+uint64_t set_aside_total(const struct set_aside *aside);

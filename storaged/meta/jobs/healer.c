@@ -54,6 +54,18 @@ uint64_t healer_n_passes(struct healer *healer)
 
 /* ---------------------------------------------------------------- the map */
 
+void healer_connect(struct healer *healer, struct worker *listener)
+{
+    healer->listener = listener;
+}
+
+static void wake_listener(struct healer *healer)
+{
+    if (healer->listener != NULL) {
+        worker_wake(healer->listener);
+    }
+}
+
 static bool has_new_death(const struct cluster_map *old,
                           const struct cluster_map *new)
 {
@@ -103,6 +115,7 @@ static int follow_map(struct healer *healer)
     healer->work.layout = healer->layout;
     healer->work.bytes_per_s_max = map->repair_bytes_per_s;
     healer->next_round_ms = 0;
+    wake_listener(healer);
     return 0;
 }
 
@@ -145,6 +158,7 @@ static void note_return(struct healer *healer)
     healer_schedule_recheck(healer,
                             heal_verify_started_ms(healer->verify, after_ms),
                             PASS_AFTER_RETURN_MS);
+    wake_listener(healer);
 }
 
 bool healer_poll_nodes(struct healer *healer)

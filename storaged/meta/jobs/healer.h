@@ -30,6 +30,10 @@ struct healer; /* the state of the job */
 
 extern const struct shard_job_type healer_job;
 
+/* Have `listener` (borrowed) woken whenever the map has changed, or a node has
+ * returned or restarted. Call it before the jobs start. */
+void healer_connect(struct healer *healer, struct worker *listener);
+
 /* Signal that objects may have been marked or the map may have changed. Cheap;
  * any thread. */
 void healer_wake(struct healer *healer);

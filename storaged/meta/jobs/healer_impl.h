@@ -15,6 +15,7 @@ struct healer {
     struct shard_job job;
     struct cluster_map *map;  /* counted: the map of `nodes` */
     struct heal_nodes *nodes; /* owned */
+    struct worker *listener;  /* borrowed; may be NULL */
     struct heal_work work;
     struct heal_verify *verify;   /* owned */
     struct heal_margins *margins; /* owned */

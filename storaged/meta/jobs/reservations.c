@@ -2,15 +2,20 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "cluster/map/write_needs.h"
 #include "common/clock.h"
+#include "common/container.h"
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "common/sorted.h"
+#include "common/thread/backoff.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/db/meta_prealloc.h"
+#include "storaged/meta/jobs/instance_poll.h"
 #include "storaged/meta/query/meta_read_accounts.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/state/set_aside.h"
@@ -19,12 +24,13 @@
 #define CLAIM_MS   20000
 #define CLAIMS_MAX 64u
 
-/* The nodes get each figure again after this time for each node, within limits,
- * because they forget it when they restart. A change waits a part of that. */
-#define REPEAT_NODE_MS 20
-#define REPEAT_MIN_MS  1000
-#define REPEAT_MAX_MS  (SET_ASIDE_MS / 3)
-#define CHANGE_DIVISOR 5
+/* The time between rounds that no request causes grows with the nodes. */
+#define PAUSE_NODE_MS 4
+#define PAUSE_MIN_MS  200
+#define PAUSE_MAX_MS  20000
+
+/* The first retry for a node that lacks its figure. */
+#define RETRY_MS 1000
 
 /* Reading the reservations takes at most this fraction of the time. */
 #define READ_DIVISOR 20
@@ -38,11 +44,14 @@ struct claim {
     int64_t until_ms;
 };
 
-/* A node, in one round of calls. */
+/* A node of the map. */
 struct target {
     uint32_t node;
     uint64_t filesystem; /* 0: not known */
     uint64_t share;      /* the bytes of the blocks that it would get */
+    uint64_t size;       /* of the last request */
+    uint64_t instance;   /* of its block store, as polled before that request */
+    bool has_confirmed;  /* it has replied to that request */
     bool is_overdrawn;
     struct rpc_call call; /* without a method: not started */
 };
@@ -55,20 +64,25 @@ struct reservations {
     size_t n_claims;
     struct target *targets; /* owned: of the last round, by node */
     size_t n_targets;
-    uint64_t serial; /* of the last round */
-    uint64_t sent;   /* the bytes of file data that it was for */
-    int64_t sent_ms; /* when it ended */
-    int64_t next_ms; /* only a request causes an earlier round */
+    bool has_shares; /* any of `targets` may have one */
+    uint64_t term;    /* in which `targets` were called */
+    uint64_t serial;  /* of the last round */
+    int64_t next_ms;  /* only a request causes an earlier round */
+    int64_t retry_ms; /* the last pause before a retry; 0: none is needed */
+    /* The shard may have reservations, which any op may change or end. */
+    atomic_bool is_watching;
     struct log_limit failures;
 };
 
 /* ------------------------------------------------------------------- shares */
 
-/* List the nodes of the map, and keep their filesystems. Errors: -ENOMEM */
+/* List the nodes of the map, and keep what is known of them in this term.
+ * Errors: -ENOMEM */
 static int list_targets(struct reservations *state,
                         const struct cluster_map *map)
 {
     struct target *targets = calloc(map->n_nodes, sizeof *targets);
+    uint64_t term = state->job.host->term;
 
     if (targets == NULL) {
         return -ENOMEM;
@@ -77,13 +91,17 @@ static int list_targets(struct reservations *state,
         const struct target *old = SEARCH(state->targets, state->n_targets,
                                           by_node, .node = map->nodes[i].id);
 
+        if (old != NULL && term == state->term) {
+            targets[i] = *old;
+        }
         targets[i].node = map->nodes[i].id;
-        targets[i].filesystem = old != NULL ? old->filesystem : 0;
+        targets[i].share = 0;
     }
     SORT(targets, map->n_nodes, by_node);
     free(state->targets);
     state->targets = targets;
     state->n_targets = map->n_nodes;
+    state->term = term;
     return 0;
 }
 
@@ -133,6 +151,22 @@ static uint64_t sum_on_filesystem(const struct reservations *state,
 
 /* ------------------------------------------------------------------- rounds */
 
+/* Update the target, and return whether to call it. A node that the healer
+ * cannot reach is tried only once for each figure. */
+static bool is_due(struct reservations *state, struct target *target)
+{
+    uint64_t size = state->has_shares ? sum_on_filesystem(state, target) : 0;
+    uint64_t instance =
+        instance_poll_get(state->job.host->instances, target->node).current;
+    bool has_changed = size != target->size ||
+                       (instance != 0 && instance != target->instance);
+
+    target->size = size;
+    target->instance = instance != 0 ? instance : target->instance;
+    target->has_confirmed &= !has_changed;
+    return has_changed || (!target->has_confirmed && instance != 0);
+}
+
 static void start_call(struct reservations *state,
                        struct rpc_queue *queue,
                        const struct cluster_map *map,
@@ -142,12 +176,10 @@ static void start_call(struct reservations *state,
     Gabion__SetAsideRequest request =
         SET_ASIDE_REQUEST(.cluster = map->id,
                           .owner = shard_number(state->job.shard),
-                          .term = state->job.host->term,
-                          .serial = state->serial,
-                          .size = sum_on_filesystem(state, target));
+                          .term = state->term, .serial = state->serial,
+                          .size = target->size);
     struct rpc_peer *peer;
 
-    target->call = (struct rpc_call){ .method = NULL };
     if (!node->is_dead && rpc_client_node(state->job.host->rpc, node->id,
                                           node->address, &peer) == 0) {
         target->call = (struct rpc_call){
@@ -162,13 +194,19 @@ static void start_call(struct reservations *state,
 /* Send the shares. Returns whether a node has reported another filesystem. */
 static bool call_nodes(struct reservations *state,
                        struct rpc_queue *queue,
-                       const struct cluster_map *map)
+                       const struct cluster_map *map,
+                       bool calls_all)
 {
     bool has_news = false;
 
     state->serial++;
     for (size_t i = 0; i < state->n_targets; i++) {
-        start_call(state, queue, map, &state->targets[i]);
+        struct target *target = &state->targets[i];
+
+        target->call = (struct rpc_call){ .method = NULL };
+        if (is_due(state, target) || calls_all) {
+            start_call(state, queue, map, target);
+        }
     }
     for (size_t i = 0; i < state->n_targets; i++) {
         struct target *target = &state->targets[i];
@@ -185,19 +223,14 @@ static bool call_nodes(struct reservations *state,
             has_news |= target->filesystem != reply->filesystem;
             target->filesystem = reply->filesystem;
             target->is_overdrawn = reply->is_overdrawn;
+            target->has_confirmed = true;
         }
         rpc_call_clear(&target->call);
     }
     return has_news;
 }
 
-static int64_t repeat_ms(const struct cluster_map *map)
-{
-    return MIN(MAX((int64_t)map->n_nodes * REPEAT_NODE_MS, REPEAT_MIN_MS),
-               REPEAT_MAX_MS);
-}
-
-/* Send the nodes their shares if these have changed or are due.
+/* Send the nodes their shares: all if `is_urgent`, else those that lack them.
  * Errors: -ENOMEM */
 static int send_amounts(struct reservations *state,
                         const struct cluster_map *map,
@@ -205,28 +238,18 @@ static int send_amounts(struct reservations *state,
                         size_t n,
                         bool is_urgent)
 {
-    struct rpc_queue *queue;
-    uint64_t total = 0;
+    struct rpc_queue *queue = rpc_client_thread_queue(state->job.host->rpc);
 
-    for (size_t i = 0; i < n; i++) {
-        total += amounts[i].size;
-    }
-    if (!is_urgent && total == state->sent &&
-        (total == 0 || clock_mono_ms() < state->sent_ms + repeat_ms(map))) {
-        return 0;
-    }
-    queue = rpc_client_thread_queue(state->job.host->rpc);
     if (queue == NULL || list_targets(state, map) != 0) {
         return -ENOMEM;
     }
+    state->has_shares = n > 0;
     for (size_t i = 0; i < n; i++) {
         add_shares(state, map, amounts[i]);
     }
-    if (call_nodes(state, queue, map)) {
-        (void)call_nodes(state, queue, map);
+    if (call_nodes(state, queue, map, is_urgent)) {
+        (void)call_nodes(state, queue, map, is_urgent);
     }
-    state->sent = total;
-    state->sent_ms = clock_mono_ms();
     return 0;
 }
 
@@ -240,8 +263,11 @@ static int publish(struct reservations *state,
     struct meta_reserved amounts[META_RESERVED_POLICIES_MAX + CLAIMS_MAX];
     int64_t now_ms = clock_mono_ms();
     size_t n = 0;
-    int rc = SHARD_QUERY(state->job.shard, meta_read_reserved, amounts, &n);
+    int rc;
 
+    state->is_watching = true;
+    rc = SHARD_QUERY(state->job.shard, meta_read_reserved, amounts, &n);
+    state->is_watching = rc != 0 || n > 0;
     *ret_read_ms = clock_mono_ms() - now_ms;
     for (size_t i = state->n_claims; i-- > 0;) {
         if (now_ms >= state->claims[i].until_ms) {
@@ -328,23 +354,45 @@ static int serve(struct reservations *state,
     return rc;
 }
 
+static bool lacks_confirmation(const struct reservations *state,
+                               const struct cluster_map *map)
+{
+    for (size_t i = 0; i < state->n_targets; i++) {
+        if (!state->targets[i].has_confirmed &&
+            !cluster_map_node(map, state->targets[i].node)->is_dead) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns the delay until the next step. */
 static int64_t refresh(struct reservations *state,
                        const struct cluster_map *map)
 {
+    int64_t pause_ms = MAX((int64_t)map->n_nodes * PAUSE_NODE_MS, PAUSE_MIN_MS);
     int64_t read_ms = 0;
     int rc;
 
+    if (map->feature_level < FEATURE_LEVEL_DORMANCY) {
+        return WORKER_NO_TIMER;
+    }
     if (clock_mono_ms() < state->next_ms) {
         return MAX(state->next_ms - clock_mono_ms(), 0);
     }
     rc = publish(state, map, false, &read_ms);
     shard_job_report(state->job.shard, &state->failures,
                      "cannot set space aside", rc);
-    state->next_ms = clock_mono_ms() + MIN(MAX(repeat_ms(map) / CHANGE_DIVISOR,
-                                               read_ms * READ_DIVISOR),
-                                           REPEAT_MAX_MS);
-    return rc == 0 && state->sent == 0 ? WORKER_NO_TIMER : repeat_ms(map);
+    state->next_ms = clock_mono_ms() +
+                     MIN(MAX(pause_ms, read_ms * READ_DIVISOR), PAUSE_MAX_MS);
+    state->retry_ms =
+        rc != 0 || lacks_confirmation(state, map)
+            ? backoff_next(state->retry_ms, RETRY_MS, PAUSE_MAX_MS)
+            : 0;
+    if (state->n_claims > 0) {
+        return RETRY_MS; /* they may expire */
+    }
+    return state->retry_ms != 0 ? state->retry_ms : WORKER_NO_TIMER;
 }
 
 static int64_t lead(void *context)
@@ -368,11 +416,14 @@ static int64_t lead(void *context)
 
 void reservations_applied(struct shard_job *job)
 {
+    struct reservations *state = CONTAINER_OF(job, struct reservations, job);
     struct meta_db *db = shard_hold(job->shard);
 
     if (db != NULL) {
         if (meta_prealloc_take_news(db) && job->host->term != 0) {
             worker_wake(&job->worker);
+        } else if (state->is_watching && job->host->term != 0) {
+            worker_wake_in(&job->worker, PAUSE_MIN_MS);
         }
         shard_release(job->shard);
     }

@@ -8,6 +8,7 @@
 
 #include <check.h>
 
+#include "storaged/block/block_aside.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
@@ -230,6 +231,35 @@ START_TEST(put_is_refused_at_the_reserve)
 }
 END_TEST
 
+static void set_aside(struct block_store *store, uint64_t term, uint64_t size)
+{
+    struct block_aside_result result;
+
+    ck_assert_int_eq(
+        block_aside_set(store, SHARDS_MAX - 1,
+                        (struct set_aside_request){ term, 1, size }, &result),
+        0);
+}
+
+START_TEST(what_is_set_aside_stays_until_a_later_request)
+{
+    struct block_store *store = fixture_open();
+    struct block_key key = fixture_key(1, 0, 0);
+
+    set_aside(store, 5, SET_ASIDE_MAX);
+    set_aside(store, 4, 0); /* from a deposed leader */
+    ck_assert_int_eq(fixture_put(store, &key, 0, 5000), -ENOSPC);
+    block_store_close(store);
+    store = fixture_open();
+    ck_assert_int_eq(fixture_put(store, &key, 0, 5000), -ENOSPC);
+    set_aside(store, 6, 0);
+    block_store_close(store);
+    store = fixture_open();
+    ck_assert_int_eq(fixture_put(store, &key, 0, 5000), 0);
+    block_store_close(store);
+}
+END_TEST
+
 /* How much of the record is written before the disk says that it is full. */
 static const int written_before[] = { 0, 1, 40, 308 };
 
@@ -322,6 +352,7 @@ int main(void)
     tcase_set_timeout(trouble, 60);
     tcase_add_test(trouble, what_makes_room_may_take_of_the_reserve);
     tcase_add_test(trouble, put_is_refused_at_the_reserve);
+    tcase_add_test(trouble, what_is_set_aside_stays_until_a_later_request);
     tcase_add_loop_test(trouble, put_that_fills_the_disk_leaves_nothing, 0,
                         N(written_before));
     tcase_add_test(trouble, really_full_disk_refuses_puts_and_can_be_emptied);
