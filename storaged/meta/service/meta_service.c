@@ -324,6 +324,9 @@ static int jobs_new(struct meta_service *service,
     }
     service->codings = shard_job_new(jobs, &coding_search_job);
     service->reservations = shard_job_new(jobs, &reservations_job);
+    if (service->reservations != NULL) {
+        healer_connect(service->healer, &service->reservations->worker);
+    }
     service->checker = shard_job_new(jobs, &checker_job);
     service->usage = shard_job_new(jobs, &usage_service_job);
     service->feed = shard_job_new(jobs, &feed_service_job);
