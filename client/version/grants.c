@@ -11,6 +11,7 @@
 #include "client/api/fs_grants.h"
 #include "client/api/fs_versions.h"
 #include "client/fs/fs_impl.h"
+#include "client/version/entry_walk.h"
 #include "client/version/version_key.h"
 #include "client/whole/whole_impl.h"
 
@@ -79,32 +80,17 @@ static int push(struct pending *pending, uint64_t ino)
     return rc;
 }
 
-static int end_entries(struct client *client,
-                       uint64_t directory,
-                       struct pending *pending)
+struct ending {
+    struct client *client;   /* borrowed */
+    struct pending *pending; /* borrowed */
+};
+
+static int end_entry(void *context, const struct fs_list_entry *entry)
 {
-    char from[NAME_MAX + 2] = "";
-    const struct fs_list_query query = { .directory = directory,
-                                         .from = from,
-                                         .limit = FS_LIST_LIMIT_MAX };
-    bool is_end = false;
-    int rc = 0;
+    const struct ending *ending = context;
 
-    while (rc == 0 && !is_end) {
-        struct fs_listing page;
-
-        rc = fs_whole_list(client, &query, &page);
-        for (size_t i = 0; rc == 0 && i < page.n_entries; i++) {
-            const struct fs_info *info = &page.entries[i].info;
-
-            (void)snprintf(from, sizeof from, "%s\x01", page.entries[i].name);
-            rc = S_ISDIR(info->mode) ? push(pending, info->ino)
-                                     : end_inode(client, info);
-        }
-        is_end = page.is_end;
-        fs_listing_clear(&page);
-    }
-    return rc;
+    return S_ISDIR(entry->info.mode) ? push(ending->pending, entry->info.ino)
+                                     : end_inode(ending->client, &entry->info);
 }
 
 /* End the grants of an inode, and of all below it. */
@@ -119,7 +105,9 @@ static int end_tree(struct client *client, uint64_t ino)
         rc = fs_whole_stat(client, pending.inos[--pending.n_inos], &info);
         rc = rc != 0 ? rc : end_inode(client, &info);
         if (rc == 0 && S_ISDIR(info.mode)) {
-            rc = end_entries(client, info.ino, &pending);
+            rc = entry_walk(client,
+                            (struct fs_list_query){ .directory = info.ino },
+                            end_entry, &(struct ending){ client, &pending });
         }
         fs_info_clear(&info);
     }

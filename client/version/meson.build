@@ -1,4 +1,5 @@
 client_sources += files(
+  'entry_walk.c',
   'grants.c',
   'version_copy.c',
   'version_entry.c',

@@ -15,6 +15,7 @@
 #include "client/annotation/history_position.h"
 #include "client/annotation/scratch_name.h"
 #include "client/annotation/version_id.h"
+#include "client/version/entry_walk.h"
 #include "client/whole/whole_impl.h"
 
 #define DIRECTORY_MODE 0700
@@ -213,29 +214,18 @@ static bool note_entry(struct copy *copy, const struct fs_list_entry *entry)
            (copy->version.is_recorded || copy->file.arrived_ns != 0);
 }
 
+static int visit_entry(void *copy, const struct fs_list_entry *entry)
+{
+    return note_entry(copy, entry) ? 0 : ENTRY_WALK_STOP;
+}
+
 static int read_entries(struct copy *copy)
 {
-    char from[NAME_MAX + 2] = "";
-    struct fs_list_query query = { .directory = copy->directory,
-                                   .from = from,
-                                   .prefix = copy->prefix,
-                                   .limit = 1 };
-    bool has_more = true;
-    int rc = 0;
+    const struct fs_list_query query = { .directory = copy->directory,
+                                         .prefix = copy->prefix,
+                                         .limit = 1 };
 
-    while (rc == 0 && has_more) {
-        struct fs_listing page;
-
-        rc = fs_whole_list(copy->client, &query, &page);
-        for (size_t i = 0; has_more && i < page.n_entries; i++) {
-            (void)snprintf(from, sizeof from, "%s\x01", page.entries[i].name);
-            has_more = note_entry(copy, &page.entries[i]);
-        }
-        has_more &= !page.is_end;
-        query.limit = FS_LIST_LIMIT_MAX;
-        fs_listing_clear(&page);
-    }
-    return rc;
+    return entry_walk(copy->client, query, visit_entry, copy);
 }
 
 /* ---------------------------------------------------------------- the copy */

@@ -13,6 +13,7 @@
 #include "client/cluster/restrictions.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_bucket.h"
+#include "client/version/entry_walk.h"
 
 /* No key has more directories. This also ends a cycle of outdated names. */
 #define DEPTH_MAX (HISTORY_KEY_SIZE_MAX / 2)
@@ -167,36 +168,35 @@ static bool needs_no_info(void *context, const char *name, mode_t type)
     return false;
 }
 
+struct wanted {
+    uint64_t ino;
+    char *name; /* borrowed: NAME_MAX + 1 bytes */
+};
+
+static int take_name(void *context, const struct fs_list_entry *entry)
+{
+    const struct wanted *wanted = context;
+
+    if (entry->info.ino != wanted->ino) {
+        return 0;
+    }
+    (void)snprintf(wanted->name, NAME_MAX + 1, "%s", entry->name);
+    return ENTRY_WALK_STOP;
+}
+
 static int search_name(struct client *client,
                        uint64_t parent,
                        uint64_t directory,
                        char ret_name[NAME_MAX + 1])
 {
-    char from[NAME_MAX + 2] = "";
     const struct fs_list_query query = { .directory = parent,
-                                         .from = from,
-                                         .limit = FS_LIST_LIMIT_MAX,
                                          .annotation_max = 1,
                                          .needs_info = needs_no_info };
-    bool is_end = false;
-    int rc = 0;
+    struct wanted wanted = { directory, ret_name };
+    int rc;
 
     ret_name[0] = '\0';
-    while (rc == 0 && ret_name[0] == '\0' && !is_end) {
-        struct fs_listing page;
-
-        rc = fs_whole_list(client, &query, &page);
-        for (size_t i = 0; i < page.n_entries; i++) {
-            const char *name = page.entries[i].name;
-
-            (void)snprintf(from, sizeof from, "%s\x01", name);
-            if (page.entries[i].info.ino == directory) {
-                (void)snprintf(ret_name, NAME_MAX + 1, "%s", name);
-            }
-        }
-        is_end = page.is_end;
-        fs_listing_clear(&page);
-    }
+    rc = entry_walk(client, query, take_name, &wanted);
     return rc == 0 && ret_name[0] == '\0' ? -ENOENT : rc;
 }
 

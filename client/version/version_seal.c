@@ -10,6 +10,7 @@
 
 #include "client/api/fs_grants.h"
 #include "client/fs/fs_impl.h"
+#include "client/version/entry_walk.h"
 
 #define ATTEMPTS_MAX 10u
 #define READ_ALL     (S_IRUSR | S_IRGRP | S_IROTH)
@@ -144,45 +145,47 @@ static int seal_entry(struct client *client,
     return rc == -ENOENT || rc == -ESTALE ? 0 : rc;
 }
 
+struct sealing {
+    struct client *client;           /* borrowed */
+    const struct version_gate *gate; /* borrowed */
+    uint64_t directory;
+    unsigned depth;
+};
+
+static entry_walk_cb seal_child;
+
 /* Seal the entries at and below the names that start with `prefix`. */
 static int seal_all(struct client *client,
                     const struct version_gate *gate,
                     struct fs_name prefix,
                     unsigned depth)
 {
-    char from[NAME_MAX + 2] = "";
+    struct sealing sealing = { client, gate, prefix.parent, depth };
     const struct fs_list_query query = { .directory = prefix.parent,
-                                         .from = from,
                                          .prefix = prefix.name,
-                                         .limit = FS_LIST_LIMIT_MAX,
                                          .annotation_max = 1 };
-    bool is_end = depth > HISTORY_NAME_DEPTH_MAX;
-    int rc = 0;
+    int rc = depth <= HISTORY_NAME_DEPTH_MAX
+                 ? entry_walk(client, query, seal_child, &sealing)
+                 : 0;
 
-    while (rc == 0 && !is_end) {
-        struct fs_listing page;
-
-        rc = fs_whole_list(client, &query, &page);
-        for (size_t i = 0; rc == 0 && i < page.n_entries; i++) {
-            const struct fs_info *info = &page.entries[i].info;
-            const struct fs_name name = { prefix.parent, page.entries[i].name };
-            unsigned n_attempts = 0;
-
-            (void)snprintf(from, sizeof from, "%s\x01", name.name);
-            if (S_ISDIR(info->mode)) {
-                rc = seal_all(client, gate, (struct fs_name){ info->ino, NULL },
-                              depth + 1);
-            } else if (S_ISREG(info->mode)) {
-                do {
-                    rc = seal_entry(client, gate, name);
-                } while (rc == FS_CONDITION_FAILED &&
-                         ++n_attempts < ATTEMPTS_MAX);
-            }
-        }
-        is_end = page.is_end;
-        fs_listing_clear(&page);
-    }
     return rc == -ENOENT ? 0 : rc == FS_CONDITION_FAILED ? -EBUSY : rc;
+}
+
+static int seal_child(void *context, const struct fs_list_entry *entry)
+{
+    const struct sealing *sealing = context;
+    const struct fs_name name = { sealing->directory, entry->name };
+    int rc = S_ISREG(entry->info.mode) ? FS_CONDITION_FAILED : 0;
+
+    if (S_ISDIR(entry->info.mode)) {
+        return seal_all(sealing->client, sealing->gate,
+                        (struct fs_name){ entry->info.ino, NULL },
+                        sealing->depth + 1);
+    }
+    for (unsigned i = 0; rc == FS_CONDITION_FAILED && i < ATTEMPTS_MAX; i++) {
+        rc = seal_entry(sealing->client, sealing->gate, name);
+    }
+    return rc;
 }
 
 int version_seal(struct client *client,

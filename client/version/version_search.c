@@ -8,6 +8,7 @@
 
 #include "proto/wire.h"
 
+#include "client/version/entry_walk.h"
 #include "client/version/version_seal.h"
 #include "client/whole/whole_impl.h"
 
@@ -17,32 +18,15 @@ struct search {
     uint64_t ino; /* of the file with hard links, or 0 */
 };
 
-typedef int visit_cb(void *context, const struct fs_list_entry *entry);
-
 static int visit_all(struct client *client,
                      uint64_t directory,
-                     visit_cb *visit,
+                     entry_walk_cb *visit,
                      void *context)
 {
-    char from[NAME_MAX + 2] = "";
     const struct fs_list_query query = { .directory = directory,
-                                         .from = from,
-                                         .limit = FS_LIST_LIMIT_MAX,
                                          .annotation_max = 1 };
-    bool is_end = false;
-    int rc = 0;
+    int rc = entry_walk(client, query, visit, context);
 
-    while (rc == 0 && !is_end) {
-        struct fs_listing page;
-
-        rc = fs_whole_list(client, &query, &page);
-        for (size_t i = 0; rc == 0 && i < page.n_entries; i++) {
-            (void)snprintf(from, sizeof from, "%s\x01", page.entries[i].name);
-            rc = visit(context, &page.entries[i]);
-        }
-        is_end = page.is_end;
-        fs_listing_clear(&page);
-    }
     return rc == -ENOENT ? 0 : rc;
 }
 
