@@ -1,3 +1,6 @@
+/* ccache does not notice a change of an embedded file, unless it runs the
+ * preprocessor. It does so for any file that mentions __TIME__, as this does.
+ */
 #include "ctl/dashboard/assets.h"
 
 static const unsigned char charts_js[] = {
