@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/rpc_address.h"
 #include "common/sorted.h"
 #include "proto/stubs.pb-c.h"
 
@@ -75,12 +76,13 @@ static struct part *find_part(struct part *parts,
     return &parts[i];
 }
 
-/* Assume that each node without statistics has the average space of the
- * rest. */
+/* A node without statistics adds no space if it is assumed to share a known
+ * filesystem, and otherwise the average space of the rest. */
 static void add_unknown(struct part *parts,
                         size_t *n,
                         const struct cluster_space *space)
 {
+    const size_t n_filesystems = *n;
     uint64_t n_known = 0;
     uint64_t sum = 0;
 
@@ -89,7 +91,18 @@ static void add_unknown(struct part *parts,
         sum += parts[i].bytes;
     }
     for (size_t i = 0; i < space->n && n_known > 0; i++) {
-        if (!space->nodes[i].is_known) {
+        const struct node_space *node = &space->nodes[i];
+        size_t j = node->filesystem != 0 ? 0 : n_filesystems;
+
+        if (node->is_known) {
+            continue;
+        }
+        while (j < n_filesystems && parts[j].filesystem != node->filesystem) {
+            j++;
+        }
+        if (j < n_filesystems) {
+            parts[j].n_nodes++;
+        } else {
             parts[(*n)++] = (struct part){ 0, sum / n_known, 1 };
         }
     }
@@ -270,6 +283,7 @@ struct cluster_bottleneck cluster_space_find_bottleneck(
 struct query {
     struct rpc_call call;
     struct node_space *space; /* borrowed */
+    uint64_t host;            /* rpc_address_host_key() */
     size_t *n_open;           /* borrowed: requests in flight */
     int *rc;                  /* borrowed: of a node that failed */
 };
@@ -376,6 +390,26 @@ void cluster_space_keep_class(struct cluster_space *space,
     space->n = n;
 }
 
+/* The filesystem that the known nodes of a host share; 0 if there are fewer
+ * than two such nodes, or if they have several filesystems. */
+static uint64_t find_shared(const struct query *queries,
+                            size_t n,
+                            uint64_t host)
+{
+    uint64_t filesystem = 0;
+    size_t n_sharing = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        if (queries[i].host == host && queries[i].space->is_known) {
+            if (n_sharing++ > 0 && queries[i].space->filesystem != filesystem) {
+                return 0;
+            }
+            filesystem = queries[i].space->filesystem;
+        }
+    }
+    return n_sharing > 1 ? filesystem : 0;
+}
+
 static int refresh(struct rpc_client *rpc,
                    const struct cluster_map *map,
                    int64_t timeout_ms,
@@ -392,6 +426,8 @@ static int refresh(struct rpc_client *rpc,
     }
     for (size_t i = 0; i < space->n; i++) {
         queries[i].space = &space->nodes[i];
+        queries[i].host = rpc_address_host_key(
+            cluster_map_node(map, space->nodes[i].node)->address);
         queries[i].n_open = &n_open;
         queries[i].rc = &trouble;
         start_query(rpc, queue, map, timeout_ms, &queries[i]);
@@ -401,7 +437,12 @@ static int refresh(struct rpc_client *rpc,
     }
     for (size_t i = 0; i < space->n; i++) {
         rpc_call_clear(&queries[i].call);
-        trouble = space->nodes[i].is_known ? 0 : trouble;
+        if (space->nodes[i].is_known) {
+            trouble = 0;
+        } else {
+            space->nodes[i].filesystem =
+                find_shared(queries, space->n, queries[i].host);
+        }
     }
     free(queries);
     return trouble;

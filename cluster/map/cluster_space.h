@@ -3,8 +3,9 @@
  * The k+m blocks of a stripe go to different nodes, so the smallest or fullest
  * nodes limit the capacity when the other nodes are too few to hold a stripe.
  * Space that several nodes share on one filesystem counts once. A node that has
- * never replied is assumed to have the average size of the others, so that df
- * does not jump while a node is unreachable. */
+ * never replied is assumed to be like the others, so that df does not jump
+ * while a node is unreachable: it shares the filesystem that the other nodes of
+ * its host share, or else has one of the average size. */
 #pragma once
 
 #include <stddef.h>
@@ -21,7 +22,7 @@
 struct node_space {
     uint32_t node;
     bool is_known;       /* the node has replied at least once */
-    uint64_t filesystem; /* equal for nodes that share one */
+    uint64_t filesystem; /* equal for nodes that share one; may be assumed */
     uint64_t total;      /* size of the filesystem, in bytes */
     uint64_t available;  /* bytes still usable on the filesystem */
     uint64_t stored;     /* bytes of the node's blocks */
