@@ -201,7 +201,7 @@ static uint64_t add_nodes(const struct cluster_status *status,
         }
     }
     n_up = MAX(n_up, 1);
-    accounts->is_estimate |= n_down > 0;
+    accounts->is_estimate |= n_down > 0 || status->repair.n_absent > 0;
     accounts->sizes[ACCOUNT_METADATA] += metadata + metadata / n_up * n_down;
     return MAX(blocks, MIN(expected, blocks + blocks / n_up * n_down));
 }
