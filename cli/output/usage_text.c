@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <grp.h>
 #include <inttypes.h>
+#include <math.h>
 #include <pwd.h>
 
 #include "common/config.h"
@@ -70,6 +71,16 @@ struct usage_name usage_quota_name(const Gabion__Quota *quota)
                        (int)quota->path.len, (const char *)quota->path.data);
     }
     return name;
+}
+
+struct percent_text percent_text(double share)
+{
+    struct percent_text percent;
+
+    /* In binary, 0.29 * 100 is less than 29. */
+    (void)snprintf(percent.text, sizeof percent.text, "%.0f%%",
+                   floor(100 * share + 1e-9));
+    return percent;
 }
 
 static json_t *limit_json(uint64_t max)

@@ -24,6 +24,14 @@ MUST_CHECK int usage_parse_owner(Gabion__QuotaKind kind,
 /* The quota's user or group, or the path that its directory had. */
 struct usage_name usage_quota_name(const Gabion__Quota *quota);
 
+struct percent_text {
+    char text[32];
+};
+
+/* A share as in "97%". It is rounded down, here and in the dashboard's
+ * format.js, so that a limit appears to be reached only once it is. */
+struct percent_text percent_text(double share);
+
 json_t *usage_quota_json(const Gabion__Quota *quota, const char *name);
 json_t *usage_directory_json(const char *path, struct quota_amount used);
 

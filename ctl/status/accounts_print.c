@@ -39,13 +39,34 @@ static const struct line {
                        "wait until dead bytes are freed" },
 };
 
+/* `remedy` is NULL if there is nothing to free. */
+typedef void line_cb(uint64_t size,
+                     const char *name,
+                     const char *remedy,
+                     void *context);
+
+static void list_lines(const struct space_accounts *accounts,
+                       line_cb *report,
+                       void *context)
+{
+    for (size_t i = 0; i < ACCOUNTS_ON_DISK; i++) {
+        report(accounts->sizes[i], lines[i].name,
+               accounts->sizes[i] > 0 ? lines[i].remedy : NULL, context);
+    }
+    report(accounts->total, "in all", NULL, context);
+    report(accounts->preallocated, "preallocated, in addition",
+           accounts->preallocated > 0 ? "by truncating or deleting those files"
+                                      : NULL,
+           context);
+}
+
 static void print_line(uint64_t size,
                        const char *name,
                        const char *remedy,
-                       FILE *file)
+                       void *file)
 {
     (void)fprintf(file, "%10s  ", size_text(size).text);
-    if (size > 0 && remedy != NULL) {
+    if (remedy != NULL) {
         (void)fprintf(file, "%-26s  freed %s\n", name, remedy);
     } else {
         (void)fprintf(file, "%s\n", name);
@@ -56,12 +77,24 @@ void accounts_print(const struct space_accounts *accounts, FILE *file)
 {
     (void)fprintf(file, "\nOn the disks%s:\n",
                   accounts->is_estimate ? " (estimated)" : "");
-    for (size_t i = 0; i < ACCOUNTS_ON_DISK; i++) {
-        print_line(accounts->sizes[i], lines[i].name, lines[i].remedy, file);
-    }
-    print_line(accounts->total, "in all", NULL, file);
-    print_line(accounts->preallocated, "preallocated, in addition",
-               "by truncating or deleting those files", file);
+    list_lines(accounts, print_line, file);
+}
+
+static void append_line(uint64_t size,
+                        const char *name,
+                        const char *remedy,
+                        void *array)
+{
+    json_append(array, json_pack("{s:s, s:o, s:s?}", "name", name, "bytes",
+                                 json_uint(size), "remedy", remedy));
+}
+
+json_t *accounts_lines_json(const struct space_accounts *accounts)
+{
+    json_t *array = json_array();
+
+    list_lines(accounts, append_line, &array);
+    return array;
 }
 
 void accounts_put(const struct space_accounts *accounts, json_t **object)

@@ -7,6 +7,10 @@
 
 void accounts_print(const struct space_accounts *accounts, FILE *file);
 
+/* The lines of accounts_print(): an array of objects with "name", "bytes" and
+ * "remedy". */
+json_t *accounts_lines_json(const struct space_accounts *accounts);
+
 /* Add the object "accounts". */
 void accounts_put(const struct space_accounts *accounts, json_t **object);
 

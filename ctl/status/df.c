@@ -4,6 +4,7 @@
 
 #include "cli/output/json.h"
 #include "cli/output/size_text.h"
+#include "cli/output/usage_text.h"
 #include "cluster/map/cluster_space.h"
 #include "common/clock.h"
 #include "common/config.h"
@@ -61,9 +62,9 @@ static void print(uint64_t total, uint64_t available, FILE *file)
 
     (void)fprintf(file, "%10s %10s %10s %5s\n", "size", "used", "available",
                   "use%");
-    (void)fprintf(file, "%10s %10s %10s %4.0f%%\n", size_text(total).text,
+    (void)fprintf(file, "%10s %10s %10s %5s\n", size_text(total).text,
                   size_text(used).text, size_text(available).text,
-                  total > 0 ? 100.0 * (double)used / (double)total : 0.0);
+                  percent_text((double)used / (double)MAX(total, 1)).text);
 }
 
 static int show(struct rpc_client *rpc,

@@ -2,9 +2,16 @@
 
 #include "cli/output/size_text.h"
 #include "cli/output/usage_text.h"
+#include "common/sorted.h"
 #include "common/terminal/path_print.h"
 
 #define TIMEOUT_MS 2000
+
+DEFINE_ORDER(fullest_first,
+             Gabion__Quota *,
+             quota,
+             -quota_used_share(*quota),
+             quota_key((*quota)->kind, (*quota)->id));
 
 struct space_use space_use_query(struct rpc_client *rpc,
                                  const struct cluster_status *status)
@@ -25,6 +32,8 @@ struct space_use space_use_query(struct rpc_client *rpc,
         client.leaders[0] = status->shards[0].leader->node;
         if (usage_client_list_quotas(&client, false, &use.figures) != 0) {
             use.figures = NULL;
+        } else {
+            SORT(use.figures->quota, use.figures->n_quota, fullest_first);
         }
     }
     return use;
@@ -46,11 +55,10 @@ static struct usage_name path_of(const Gabion__DirectoryUsage *directory)
     return path;
 }
 
-void space_use_put(const struct space_use *use, json_t **object)
+json_t *space_use_largest(const struct space_use *use)
 {
     const Gabion__ListQuotasReply *figures = use->figures;
     json_t *largest = json_array();
-    json_t *quotas = json_array();
 
     for (size_t i = 0; figures != NULL && i < figures->n_largest; i++) {
         const Gabion__DirectoryUsage *directory = figures->largest[i];
@@ -60,18 +68,34 @@ void space_use_put(const struct space_use *use, json_t **object)
                                   (struct quota_amount){ directory->bytes,
                                                          directory->files }));
     }
-    for (size_t i = 0; figures != NULL && i < figures->n_quota; i++) {
-        const Gabion__Quota *quota = figures->quota[i];
+    return largest;
+}
 
-        if (quota_used_share(quota) >= QUOTA_WARNING_SHARE) {
+json_t *space_use_quotas(const struct space_use *use,
+                         double share_min,
+                         size_t n_max)
+{
+    size_t n = use->figures != NULL ? use->figures->n_quota : 0;
+    json_t *quotas = json_array();
+
+    for (size_t i = 0; i < n && i < n_max; i++) {
+        const Gabion__Quota *quota = use->figures->quota[i];
+
+        if (quota_used_share(quota) >= share_min) {
             json_append(&quotas,
                         usage_quota_json(quota, usage_quota_name(quota).text));
         }
     }
+    return quotas;
+}
+
+void space_use_put(const struct space_use *use, json_t **object)
+{
     json_put(object, "snapshots", json_uint(use->snapshot_size));
     json_put(object, "trash", json_uint(use->trash_size));
-    json_put(object, "largest_directories", largest);
-    json_put(object, "nearly_full_quotas", quotas);
+    json_put(object, "largest_directories", space_use_largest(use));
+    json_put(object, "nearly_full_quotas",
+             space_use_quotas(use, QUOTA_WARNING_SHARE, SIZE_MAX));
 }
 
 static void print_figures(const Gabion__ListQuotasReply *figures, FILE *file)
@@ -90,8 +114,8 @@ static void print_figures(const Gabion__ListQuotasReply *figures, FILE *file)
         const Gabion__Quota *quota = figures->quota[i];
 
         if (quota_used_share(quota) >= QUOTA_WARNING_SHARE) {
-            (void)fprintf(file, "%s%9.0f%%  %s ", heading,
-                          100 * quota_used_share(quota),
+            (void)fprintf(file, "%s%10s  %s ", heading,
+                          percent_text(quota_used_share(quota)).text,
                           quota_kind_name(quota->kind));
             path_print(usage_quota_name(quota).text, file);
             (void)fputc('\n', file);

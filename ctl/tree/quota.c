@@ -196,10 +196,10 @@ static void print_quota(const Gabion__Quota *quota,
                        quota->files_max);
     }
     (void)fprintf(
-        file, "%10s %10s %10" PRIu64 " %10s %4.0f%%  %s ",
+        file, "%10s %10s %10" PRIu64 " %10s %5s  %s ",
         size_text(quota->bytes).text,
         quota->bytes_max != 0 ? size_text(quota->bytes_max).text : "-",
-        quota->files, files_max, 100 * quota_used_share(quota),
+        quota->files, files_max, percent_text(quota_used_share(quota)).text,
         is_removed ? "removed directory" : quota_kind_name(quota->kind));
     path_print(name, file);
     (void)fputc('\n', file);
