@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -34,6 +35,7 @@
 struct dashboard {
     const struct dashboard_options *options; /* borrowed */
     struct web_server *server;               /* owned */
+    atomic_bool is_watched;                  /* since the last sample began */
     struct worker worker;
     struct sampler sampler;
     struct sample *last; /* owned; NULL: none yet */
@@ -122,6 +124,8 @@ static int64_t step(void *context)
             dashboard->last->mono_ms + least_pause_ms(dashboard->last)) {
         return 0;
     }
+    dashboard->sampler.cache.is_watched =
+        atomic_exchange(&dashboard->is_watched, false);
     if (refresh(dashboard, &msg) == 0 &&
         clock_mono_ms() >= dashboard->save_due_ms) {
         bool has_failed = save_history(dashboard, &msg) != 0;
@@ -134,9 +138,12 @@ static int64_t step(void *context)
     return IDLE_PAUSE_MS;
 }
 
-static void wake(void *worker)
+static void wake(void *context)
 {
-    worker_wake(worker);
+    struct dashboard *dashboard = context;
+
+    atomic_store(&dashboard->is_watched, true);
+    worker_wake(&dashboard->worker);
 }
 
 /* Check the server's settings. Start it too, unless `dashboard` is NULL. */
@@ -163,7 +170,7 @@ static int set_up_server(const struct dashboard_options *options,
     } else if (dashboard == NULL) {
         rc = web_server_check(&config, msg);
     } else {
-        config.context = &dashboard->worker;
+        config.context = dashboard;
         rc = web_server_start(&config, &dashboard->server, msg);
     }
     free(address);

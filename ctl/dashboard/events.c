@@ -177,8 +177,8 @@ static void record_mounts(const struct comparison *comparison,
 
 static void compare_mounts(const struct comparison *comparison)
 {
-    const json_t *before = comparison->before->mounts;
-    const json_t *now = comparison->now->mounts;
+    const json_t *before = comparison->before->readings[READING_MOUNTS].value;
+    const json_t *now = comparison->now->readings[READING_MOUNTS].value;
 
     if (before != NULL && now != NULL) {
         record_mounts(comparison, now, before, "connected");

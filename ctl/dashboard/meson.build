@@ -7,6 +7,7 @@ ctl_sources += files(
   'history.c',
   'login.c',
   'peer_user.c',
+  'readings.c',
   'repair_progress.c',
   's3_view.c',
   'sample.c',

@@ -76,7 +76,7 @@ json_t *s3_view_query_buckets(struct rpc_client *rpc,
         }
     }
     free(children);
-    if (rc != 0) {
+    if (rc != 0 || (ino == 0 && n == ROWS_MAX)) {
         return NULL;
     }
     return ino != 0 ? list_buckets(&client, ino) : json_array();

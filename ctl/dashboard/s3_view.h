@@ -9,6 +9,7 @@
 json_t *s3_view_users(const struct cluster_map *map);
 
 /* The largest directories in /buckets, with their usage. Returns NULL if a
- * shard does not reply. */
+ * shard does not reply, or /buckets may be among too many larger directories.
+ */
 json_t *s3_view_query_buckets(struct rpc_client *rpc,
                               const struct cluster_status *status);

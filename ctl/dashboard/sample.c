@@ -5,24 +5,21 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cli/admin/mount_list.h"
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/routes.h"
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
-#include "ctl/dashboard/s3_view.h"
 #include "ctl/status/node_list.h"
 
-#define TIMEOUT_MS      3000
-#define ELECTION_MS     1000 /* how long an election may delay a sample */
-#define SPACE_PERIOD_MS 10000
+#define TIMEOUT_MS  3000
+#define ELECTION_MS 1000 /* how long an election may delay a sample */
 
 void sampler_close(struct sampler *sampler)
 {
     cluster_map_unref(sampler->map);
-    cluster_space_clear(&sampler->space);
+    cluster_space_clear(&sampler->cache.space);
     rpc_client_free(sampler->rpc);
 }
 
@@ -147,6 +144,7 @@ static void take_scrub(struct rpc_call *call)
     if (call->rc != 0 || reply->error != 0) {
         return;
     }
+    query->node->has_scrub = true;
     query->node->n_damaged = reply->n_damaged;
     query->node->scrubbed_s = reply->finished_s;
     if (!reply->running || reply->total == 0) {
@@ -219,6 +217,7 @@ static void describe_nodes(struct sample *sample, const struct sample *before)
         if (was != NULL) {
             *node = *was;
         }
+        node->has_scrub = false;
         rpc_address_host(status->address, node->host);
         if (status->reply != NULL && status->reply->data_path.len > 0) {
             (void)snprintf(node->path, sizeof node->path, "%.*s",
@@ -245,38 +244,6 @@ static void follow_repair(struct sample *sample, const struct sample *before)
     repair_progress_update(&sample->repair, &sample->status, seconds);
 }
 
-/* Nodes that do not reply keep their previous figures. */
-static void query_space(struct sampler *sampler, struct sample *sample)
-{
-    if (sample->n_up > 0 && sample->mono_ms >= sampler->space_due_ms &&
-        cluster_space_query(sampler->rpc, sampler->map, &sampler->space) == 0) {
-        sampler->space_due_ms = sample->mono_ms + SPACE_PERIOD_MS;
-    }
-    if (sampler->space.n > 0) {
-        cluster_space_sum(&sampler->space, &sampler->map->policy,
-                          &sample->total, &sample->available);
-        sample->available = MIN(sample->available, sample->total);
-    }
-}
-
-static void query_mounts(const struct sampler *sampler,
-                         struct sample *sample,
-                         const struct sample *before)
-{
-    struct errmsg why = { "metadata shard 0 has no leader" };
-    Gabion__ListMountsReply *reply = NULL;
-
-    if (sample->status.shards[0].leader != NULL &&
-        mount_list_fetch(sampler->rpc, sampler->map,
-                         clock_mono_ms() + TIMEOUT_MS, &reply, &why) == 0) {
-        sample->mounts = mount_list_json(reply);
-        sample->status.mounts = reply;
-    } else {
-        sample->mounts = before != NULL ? json_incref(before->mounts) : NULL;
-        sample->mounts_failure = why;
-    }
-}
-
 static int fill(struct sampler *sampler,
                 const struct sample *before,
                 struct sample *sample)
@@ -297,10 +264,8 @@ static int fill(struct sampler *sampler,
     }
     describe_nodes(sample, before);
     follow_repair(sample, before);
-    query_space(sampler, sample);
     sample->use = space_use_query(sampler->rpc, &sample->status);
-    sample->buckets = s3_view_query_buckets(sampler->rpc, &sample->status);
-    query_mounts(sampler, sample, before);
+    readings_take(sampler->rpc, &sampler->cache, before, sample);
     return query_scrub(sampler->rpc, sample);
 }
 
@@ -334,8 +299,9 @@ void sample_free(struct sample *sample)
     if (sample != NULL) {
         status_clear(&sample->status);
         space_use_close(&sample->use);
-        json_decref(sample->buckets);
-        json_decref(sample->mounts);
+        for (size_t i = 0; i < READING_KINDS; i++) {
+            json_decref(sample->readings[i].value);
+        }
         free(sample->nodes);
         free(sample);
     }

@@ -8,12 +8,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "cli/output/json.h"
-#include "cluster/map/cluster_space.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc_address.h"
 #include "common/tls/identity.h"
+#include "ctl/dashboard/readings.h"
 #include "ctl/dashboard/repair_progress.h"
 #include "ctl/status/space_use.h"
 #include "ctl/status/status.h"
@@ -28,6 +27,7 @@ struct node_sample {
     int64_t since_s;
     uint64_t n_damaged;  /* blocks that its current or last scrub has found */
     uint64_t scrubbed_s; /* end of its last scrub, since the epoch; 0: none */
+    bool has_scrub;      /* it has reported these two for this sample */
 };
 
 /* The running scrubs of all nodes. */
@@ -47,10 +47,7 @@ struct sample {
     struct space_use use;
     struct scrub_progress scrub;
     struct repair_progress repair;
-    json_t *buckets; /* counted: s3_view_query_buckets() */
-    json_t *mounts;  /* counted: as in `gabion mounts --json`, or NULL */
-    /* Why `mounts` is NULL or from an earlier sample; "" if it is current. */
-    struct errmsg mounts_failure;
+    struct reading readings[READING_KINDS];
 };
 
 /* The source of samples. The caller zeroes it, sets the first three members,
@@ -63,8 +60,7 @@ struct sampler {
     struct rpc_client *rpc; /* owned; NULL: not created yet */
     struct identity_stamp identity_stamp;
     struct cluster_map *map; /* counted; NULL: no node has ever replied */
-    struct cluster_space space;
-    int64_t space_due_ms; /* clock_mono_ms() of the next query of `space` */
+    struct reading_cache cache;
     size_t n_rounds;
 };
 

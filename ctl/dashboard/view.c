@@ -8,13 +8,9 @@
 #include "common/clock.h"
 #include "common/object/policy.h"
 #include "ctl/dashboard/advice.h"
-#include "ctl/dashboard/s3_view.h"
 #include "ctl/status/activity.h"
 #include "ctl/status/node_list.h"
-#include "ctl/status/status_classes.h"
-#include "ctl/status/status_durability.h"
 #include "ctl/status/status_nodes.h"
-#include "ctl/util/backup_figures.h"
 
 #define UNREACHABLE "unreachable"
 
@@ -52,7 +48,8 @@ static json_t *node_json(const struct sample *before,
     json_put(&object, "up", json_boolean(status->up));
     json_put(&object, "problem",
              json_boolean(status_nodes_has_problem(&now->status, i)));
-    json_put(&object, "scrubbed", json_uint(node->scrubbed_s));
+    json_put(&object, "scrubbed",
+             node->has_scrub ? json_uint(node->scrubbed_s) : json_null());
     if (!status->up) {
         json_put(&object, "error", json_text(status->failure.text));
         return object;
@@ -95,21 +92,6 @@ static json_t *shards_json(const struct cluster_status *status)
     return shards;
 }
 
-static json_t *space_json(const struct sample *sample,
-                          const struct history *history)
-{
-    json_t *object = json_object();
-    double per_day;
-
-    json_put(&object, "total", json_uint(sample->total));
-    json_put(&object, "available", json_uint(sample->available));
-    space_use_put(&sample->use, &object);
-    if (history_get_growth(history, &per_day)) {
-        json_put(&object, "growth_per_day", json_real(per_day));
-    }
-    return object;
-}
-
 static json_t *repair_json(const struct sample *sample)
 {
     const struct repair_status *repair = &sample->status.repair;
@@ -124,6 +106,7 @@ static json_t *repair_json(const struct sample *sample)
     json_put(&object, "nodes_needed", json_integer(repair->n_nodes_needed));
     json_put(&object, "waiting_for",
              json_text(status_describe_obstacle(repair).text));
+    json_put(&object, "narrow_bytes", json_uint(repair->narrow_size));
     json_put(&object, "absent", json_integer(repair->n_absent));
     json_put(&object, "unchecked_shards",
              json_uint(repair->n_unchecked_shards));
@@ -170,6 +153,7 @@ json_t *view_cluster(const struct sample *before,
     char policy[POLICY_TEXT_SIZE];
     struct errmsg reasons = { "no node replies" };
     json_t *view;
+    double per_day;
 
     if (now->n_up > 0) {
         status_describe_health(status, &reasons);
@@ -187,19 +171,12 @@ json_t *view_cluster(const struct sample *before,
     json_put(&view, "many_nodes",
              json_boolean(status_nodes_are_many(status->map)));
     json_put(&view, "shards", shards_json(status));
-    json_put(&view, "space", space_json(now, history));
-    status_classes_put(status, &view);
-    json_put(&view, "durability", status_durability_json(status, NULL));
     json_put(&view, "repair", repair_json(now));
     json_put(&view, "scrub", scrub_json(now));
-    json_put(&view, "s3_users", s3_view_users(status->map));
-    json_put(&view, "buckets",
-             now->buckets != NULL ? json_incref(now->buckets) : json_null());
-    mirror_figures_put(status_mirrors(status), &view);
-    backup_figures_put(status->schedules, &view);
-    json_put(&view, "mounts",
-             now->mounts != NULL ? json_incref(now->mounts) : json_null());
-    json_put(&view, "mounts_error", json_text(now->mounts_failure.text));
+    if (history_get_growth(history, &per_day)) {
+        json_put(&view, "growth_per_day", json_real(per_day));
+    }
+    readings_put(now, &view);
     return view;
 }
 

@@ -145,7 +145,10 @@ static enum MHD_Result send_state(struct web_server *server,
                                          MHD_HTTP_HEADER_AGE, age_s });
     }
     (void)pthread_mutex_unlock(&server->lock);
-    server->on_read(server->context);
+    if (MHD_lookup_connection_value(connection, MHD_HEADER_KIND,
+                                    "Gabion-Hidden") == NULL) {
+        server->on_read(server->context);
+    }
     return result;
 }
 

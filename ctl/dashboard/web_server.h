@@ -18,7 +18,8 @@ struct web_server_config {
      * process's own need for /api/state. Borrowed until web_server_stop(). */
     const char *token;
 
-    /* Called on the server's thread for each request of /api/state. */
+    /* Called on the server's thread for each request of /api/state, unless it
+     * has the header Gabion-Hidden, which a page in the background sends. */
     void (*on_read)(void *context);
     void *context; /* borrowed, for on_read */
 };

@@ -8,6 +8,7 @@ const POLL_MS = 2000;
 const TIMEOUT_MS = 10000;
 const STALE_S = 45; // the server samples every 10 s at least, and waits for hung nodes
 const NEARLY_FULL = 0.9;
+const SHORT_LENGTH = 10; // of a text that is never broken within a word
 // Limits for a cluster with many nodes.
 const GROUPS_MAX = 48;
 const PROBLEMS_MAX = 8;
@@ -54,17 +55,55 @@ function bar(fraction, severity = "info") {
   return element("div", "bar", filled);
 }
 
-// A table that is too wide for a phone. There, each cell is a line with the heading of its column.
-function wideTable(className, headings, rows) {
-  for (const row of rows) {
-    [...row.cells].forEach((cell, i) => { cell.dataset.heading = headings.cells[i].textContent; });
-  }
-  return element("table", `stacks ${className}`, headings, rows);
+function cell(text, className = "") {
+  return element("td", `${className} ${text.length > SHORT_LENGTH ? "long" : ""}`, text);
+}
+
+function numberCell(text) {
+  return element("td", "number", text);
+}
+
+// A row is an array of cells or texts. A heading is aligned like the cell below it.
+function table(headings, rows) {
+  const cells = rows.map((row) => row.map((item) => (item instanceof Node ? item : cell(item))));
+  return element("table", "",
+    element("tr", "", headings.map((name, i) =>
+      element("th", cells[0]?.[i].classList.contains("number") ? "number" : "", name))),
+    cells.map((row) => element("tr", "", row)));
+}
+
+// A table that is too wide for a narrow card. There, each cell is a line with the heading of its column.
+function wideTable(headings, rows) {
+  const result = table(headings, rows);
+  result.className = "stacks";
+  for (const item of result.querySelectorAll("td")) item.dataset.heading = headings[item.cellIndex];
+  return result;
 }
 
 function empty(text) {
   return element("p", "empty", text);
 }
+
+// The end of a list that the server has shortened.
+function rest({ rows, count: n }, noun, command) {
+  return n > rows.length && empty(`${command} lists ${count(n - rows.length, `more ${noun}`)}.`);
+}
+
+// Show a reading (ctl/dashboard/readings.h), and mark it unless it is current and exact. `describe`
+// turns its value into elements, and is not called for an unknown one.
+function showReading(id, state, name, describe) {
+  const { time: taken, failure, is_estimate: isEstimate } = state.readings?.[name] ?? { failure: state.reasons };
+  if (state[name] == null) {
+    show(id, empty(failure ? `Unknown: ${failure}.` : "Unknown."));
+    return;
+  }
+  show(id,
+    failure !== "" && element("p", "mark", `Old, from ${time(taken)}: ${failure}.`),
+    isEstimate && element("p", "mark", "An estimate, from incomplete data."),
+    element("div", failure !== "" ? "outdated" : "", ...[describe(state[name], taken)].flat()));
+}
+
+const isReachable = (state) => state.nodes?.some((node) => node.up) ?? false;
 
 // ------------------------------------------------------------------ health
 
@@ -93,60 +132,60 @@ function showHealth(state) {
 
 // ------------------------------------------------------------- key figures
 
-function figure(name, value, detail, severity = "") {
-  return element("div", `card figure ${severity}`,
-    element("h2", "", name), element("strong", "", value), element("div", "muted", detail));
+function figure(value, detail = "", severity = "") {
+  return element("div", severity, element("strong", "", value), element("div", "muted", detail));
 }
 
 function nodesFigure({ nodes }) {
   const hosts = groupBy(nodes, "host");
   const nUp = nodes.filter((node) => node.up).length;
   const nHostsUp = hosts.filter(([, members]) => members.some((node) => node.up)).length;
-  return figure("Nodes up", `${nUp} of ${nodes.length}`,
+  return figure(`${nUp} of ${nodes.length}`,
     `on ${nHostsUp} of ${count(hosts.length, "host")}`,
-    nodes.some((node) => node.state === "down") ? "warning" : "");
+    nodes.some((node) => NODE_SEVERITIES[node.state] === "critical") ? "warning" : "");
 }
 
 function toleranceFigure(state) {
   const n = Math.max(state.losable_nodes, 0);
   const domains = [[state.losable_hosts, "host"], [state.losable_zones, "zone"]]
     .filter(([nLosable]) => nLosable > 0).map((domain) => `or ${count(...domain)}`);
-  return figure("Can still lose", n > 0 ? count(n, "node") : "no node",
+  return figure(n > 0 ? count(n, "node") : "no node",
     domains.length > 0 ? domains.join(", ") : "and no whole host",
     n > 0 ? "" : "critical");
 }
 
-function spaceFigure({ space: { total, available } }) {
-  if (total === 0) return figure("Space for files", "unknown", "");
-  const used = 1 - available / total;
+function spaceFigure({ total, available }) {
+  const used = (total - available) / Math.max(total, 1);
   const severity = used >= NEARLY_FULL ? "warning" : undefined;
-  return figure("Space for files", `${size(available)} free`,
+  return figure(`${size(available)} free`,
     [`${percent(used)} of ${size(total)} used`, bar(used, severity)], severity);
 }
 
 function loadFigure({ activity }) {
   const [, written, read, commits] = activity.at(-1) ?? [];
   return written == null
-    ? figure("Load", "unknown", "")
-    : figure("Load", rate(written + read), `${count(Math.round(commits), "metadata commit")}/s`);
+    ? empty("Unknown: it needs two samples.")
+    : figure(rate(written + read), `${count(Math.round(commits), "metadata commit")}/s`);
 }
 
-function clientsFigure({ mounts, mounts_error: error }) {
-  if (mounts === null || error) return figure("Clients", "unknown", "");
+function clientsFigure(mounts) {
   const nGateways = mounts.filter((mount) => mount.kind === "s3").length;
-  return figure("Clients", count(mounts.length - nGateways, "mount"),
-    `and ${count(nGateways, "S3 gateway")}`);
+  return figure(count(mounts.length - nGateways, "mount"), `and ${count(nGateways, "S3 gateway")}`);
 }
 
 function showFigures(state) {
-  const figures = [nodesFigure, toleranceFigure, spaceFigure, loadFigure, clientsFigure];
-  show("figures", state.nodes ? figures.map((make) => make(state)) : []);
+  const unknown = () => empty(`Unknown: ${state.reasons}.`);
+  show("nodes", state.nodes ? nodesFigure(state) : unknown());
+  show("tolerance", isReachable(state) ? toleranceFigure(state) : unknown());
+  showReading("space", state, "space", spaceFigure);
+  show("load", isReachable(state) ? loadFigure(state) : unknown());
+  showReading("clients", state, "mounts", clientsFigure);
 }
 
 // --------------------------------------------------------- hosts and disks
 
 function disk(node) {
-  const used = node.up && node.total > 0 ? 1 - node.available / node.total : 0;
+  const used = node.up && node.total > 0 ? (node.total - node.available) / node.total : 0;
   const isFull = used >= NEARLY_FULL;
   const severity = node.state === "up" && (isFull || node.problem) ? "warning" : NODE_SEVERITIES[node.state];
   const tile = element("div", `disk ${severity}`,
@@ -189,16 +228,18 @@ function worst(groups) {
 
 function totalsTable(title, groups) {
   const kept = groups.length > GROUPS_MAX ? worst(groups) : groups;
-  const rest = groups.filter((group) => !kept.includes(group));
-  const restName = kept.length > 0 ? count(rest.length, "other") : `All ${rest.length}`;
-  const rows = rest.length > 0 ? [...kept, [restName, rest.flatMap(([, nodes]) => nodes)]] : kept;
-  return element("table", "totals",
-    element("tr", "", element("th", "", title),
-      ["Disks up", "Stored", "Traffic", "Problems"].map((name) => element("th", "number", name))),
-    rows.map(([name, nodes]) => element("tr", "", element("td", "", name || "None"),
-      [`${sum(nodes, "up")} of ${nodes.length}`, size(sum(nodes, "used")),
-        rate(sum(nodes, "written_per_s") + sum(nodes, "read_per_s"))].map((text) => element("td", "number", text)),
-      element("td", `number state ${sum(nodes, "problem") > 0 ? "warning" : "good"}`, `${sum(nodes, "problem")}`))));
+  const others = groups.filter((group) => !kept.includes(group));
+  const othersName = kept.length > 0 ? count(others.length, "other") : `All ${others.length}`;
+  const rows = others.length > 0 ? [...kept, [othersName, others.flatMap(([, nodes]) => nodes)]] : kept;
+  return element("div", "totals", wideTable([title, "Disks up", "Stored", "Traffic", "Problems"],
+    rows.map(([name, nodes]) => {
+      const nUp = sum(nodes, "up");
+      const known = (text) => (nUp === 0 ? "unknown" : nUp < nodes.length ? `at least ${text}` : text);
+      return [name || "None",
+        ...[`${nUp} of ${nodes.length}`, known(size(sum(nodes, "used"))),
+          known(rate(sum(nodes, "written_per_s") + sum(nodes, "read_per_s")))].map(numberCell),
+        cell(`${sum(nodes, "problem")}`, `number state ${sum(nodes, "problem") > 0 ? "warning" : "good"}`)];
+    })));
 }
 
 // Totals by zone and host, and then only the disks with a problem.
@@ -226,10 +267,10 @@ function showHosts(state) {
 // --------------------------------------------------------- background work
 
 // `fraction` is undefined if the task is not running.
-function task(name, summary, fraction, detail) {
-  return element("div", "task",
+function task(name, summary, fraction, detail, severity) {
+  return element("div", `task ${severity ?? ""}`,
     element("div", "title", element("h3", "", name), element("span", "", summary)),
-    fraction !== undefined && bar(fraction),
+    fraction !== undefined && bar(fraction, severity),
     detail && element("div", "muted", detail));
 }
 
@@ -237,20 +278,30 @@ function timeLeft(seconds) {
   return seconds > 0 ? `about ${duration(seconds)} left` : "estimating the time left";
 }
 
+const hasLeaders = (shards) => shards.every((shard) => shard.leader !== 0);
+
 // The cluster has one queue for missing and for misplaced blocks.
 function repairTasks({ repair, shards }) {
   const names = repair.rebalancing ? ["Rebalance", "Repair"] : ["Repair", "Rebalance"];
-  const isKnown = shards.every((shard) => shard.leader !== 0);
+  const isKnown = hasLeaders(shards);
   if (repair.objects === 0) {
     const summary = !isKnown ? "unknown" : repair.unchecked_shards > 0 ? "checking blocks" : "idle";
     return [task("Repair", summary), task("Rebalance", isKnown ? "idle" : "unknown")];
   }
-  const queue = `${count(repair.objects, "object")} queued, ${rate(repair.bytes_per_s)}`;
+  const queue = `${isKnown ? "" : "at least "}${count(repair.objects, "object")} queued, ${rate(repair.bytes_per_s)}`;
   return [
     repair.waiting_for !== "" ? task(names[0], `waiting for ${repair.waiting_for}`, undefined, queue)
       : task(names[0], timeLeft(repair.left_s), repair.done, `${percent(repair.done)} done, ${queue}`),
-    task(names[1], repair.rebalancing ? "idle" : "part of the repair"),
+    task(names[1], !isKnown ? "unknown" : repair.rebalancing ? "idle" : "part of the repair"),
   ];
+}
+
+function conversionTask({ repair, shards }) {
+  const isKnown = hasLeaders(shards);
+  if (repair.narrow_bytes === 0) return task("Conversion", isKnown ? "idle" : "unknown");
+  return task("Conversion", `${isKnown ? "" : "at least "}${size(repair.narrow_bytes)} to convert`, undefined,
+    "From a narrower code to that of the policy" +
+    (repair.absent > 0 || repair.nodes_needed > 0 ? ", once enough nodes are up" : ""));
 }
 
 function scrubTask({ scrub, nodes, time: now }) {
@@ -259,11 +310,13 @@ function scrubTask({ scrub, nodes, time: now }) {
     return task("Scrub", timeLeft(scrub.left_s), done,
       `${percent(done)} of ${size(scrub.total)} verified, on ${count(scrub.nodes, "node")}`);
   }
-  const ends = nodes.filter((node) => node.up).map((node) => node.scrubbed);
+  const ends = nodes.map((node) => node.scrubbed).filter((end) => end !== null);
   if (ends.length === 0) return task("Scrub", "unknown");
   const oldest = Math.min(...ends);
+  const nUnknown = nodes.length - ends.length;
+  const which = nUnknown > 0 ? `Unknown for ${count(nUnknown, "disk")}; the rest` : "All disks";
   return task("Scrub", scrub.period_s > 0 ? "idle" : "off", undefined, oldest > 0
-    ? `All disks verified within the last ${duration(Math.max(now - oldest, 1))}`
+    ? `${which} verified within the last ${duration(Math.max(now - oldest, 1))}`
     : "Not all disks have been verified yet");
 }
 
@@ -280,8 +333,9 @@ function shardsTask({ shards }) {
 }
 
 function showWork(state) {
-  show("work", state.nodes ? [...repairTasks(state), scrubTask(state), shardsTask(state)]
-    : empty("Not known."));
+  show("work", isReachable(state)
+    ? [...repairTasks(state), conversionTask(state), scrubTask(state), shardsTask(state)]
+    : empty(`Unknown: ${state.reasons}.`));
 }
 
 // -------------------------------------------------- durability and classes
@@ -289,42 +343,35 @@ function showWork(state) {
 const sharesDisks = (coding) => coding.nines_on_separate_disks > coding.nines + 0.1;
 
 function codingRow(coding, goal) {
-  return element("tr", "", element("td", "", coding.coding),
-    element("td", coding.nines < goal ? "state warning" : "", coding.nines.toFixed(1),
-      sharesDisks(coding) && ` (${coding.nines_on_separate_disks.toFixed(1)} if no nodes shared a filesystem)`),
-    [coding.all_data_nines.toFixed(1), `${coding.disks} of up to ${size(coding.disk_bytes)}`,
-      `${rate(coding.rebuild_bytes_per_s)}, ${coding.rebuild_measured ? "measured" : "assumed"}`]
-      .map((text) => element("td", "", text)));
+  return [coding.coding,
+    cell(coding.nines.toFixed(1) +
+      (sharesDisks(coding) ? ` (${coding.nines_on_separate_disks.toFixed(1)} if no nodes shared a filesystem)` : ""),
+    coding.nines < goal ? "state warning" : ""),
+    coding.all_data_nines.toFixed(1), `${coding.disks} of up to ${size(coding.disk_bytes)}`,
+    `${rate(coding.rebuild_bytes_per_s)}, ${coding.rebuild_measured ? "measured" : "assumed"}`];
 }
 
-function showDurability({ durability }) {
-  if (!durability) {
-    show("durability", empty("Not known."));
-    return;
-  }
+function describeDurability(durability) {
   const { codings, suggestion } = durability;
-  show("durability",
-    wideTable("",
-      element("tr", "", ["Policy", "An object", "All data", "Disks", "Rebuild rate"].map((name) => element("th", "", name))),
+  return [
+    wideTable(["Policy", "An object", "All data", "Disks", "Rebuild rate"],
       codings.map((coding) => codingRow(coding, durability.min_nines))),
     element("p", "muted", `This assumes full disks, of which ${durability.loss_percent}% fail each year, ` +
       `independently, and are replaced within ${duration(durability.replace_s)}. A shard that loses most of its ` +
       `replicas at once is taken to lose the changes of its last ${duration(durability.replica_lag_s)}.`),
     suggestion && element("p", "", `${suggestion.coding} has ${suggestion.nines.toFixed(1)} nines`,
-      sharesDisks(codings[0]) && " on separate disks,", " in no more space: ", element("code", "", suggestion.command)));
+      sharesDisks(codings[0]) && " on separate disks,", " in no more space: ", element("code", "", suggestion.command)),
+  ];
 }
 
 function classItem(sums) {
+  if (sums.nodes_up === 0) return task(sums.class, "unknown", undefined, `0 of ${sums.nodes} up`);
   const room = sums.coding ? `; room for ${size(sums.room_for_files)} of files as ${sums.coding}` : "";
   const hosts = sums.hosts_may_fail > 0 ? `, or its nodes on ${count(sums.hosts_may_fail, "host")}` : "";
   return task(sums.class,
     sums.spilling ? "spilling to the cold tier" : `${size(sums.raw_available)} of ${size(sums.raw_total)} free`,
     sums.raw_total > 0 ? 1 - sums.raw_available / sums.raw_total : undefined,
     `${sums.nodes_up} of ${sums.nodes} up; can still lose ${count(sums.nodes_may_fail, "node")}${hosts}${room}`);
-}
-
-function showClasses({ classes }) {
-  show("classes", classes ? classes.map(classItem) : empty("Not known."));
 }
 
 // ------------------------------------------------------------------ charts
@@ -337,11 +384,13 @@ const charts = {
     { labelsKMG2: true, series: { used: { fillGraph: true }, total: { strokePattern: [4, 4] } } }),
 };
 
-function describeTrend({ growth_per_day: growth, available } = {}) {
+function describeTrend({ growth_per_day: growth, space, readings }) {
+  if (readings?.space.failure !== "") return "old: the current figures are unknown";
+  if (readings.space.is_estimate) return "an estimate, from incomplete data";
   if (growth === undefined) return "the trend needs an hour of data";
   if (Math.abs(growth) < 1) return "constant";
   const change = `${growth > 0 ? "+" : "−"}${size(Math.abs(growth))} a day`;
-  const days = available / growth;
+  const days = space.available / growth;
   return growth > 0 && days < 3650 ? `${change}, full in ${duration(days * 86400)}` : change;
 }
 
@@ -351,90 +400,93 @@ function atLeast(rows, columns, minimum) {
   return { valueRange: [0, isIdle ? minimum : null] };
 }
 
-function showCharts({ activity, capacity, space }) {
+function showCharts(state) {
+  const { activity, capacity } = state;
   charts.throughput.draw(activity, atLeast(activity, [1, 2], 1024 * 1024));
   charts.latency.draw(activity, atLeast(activity, [4, 5, 6, 7], 1));
   charts.capacity.draw(capacity);
-  show("trend", describeTrend(space));
+  show("trend", describeTrend(state));
 }
 
-function showMirrors({ mirrors }) {
-  show("mirrors", mirrors && `${count(mirrors.count, "mirror")}, recovery point ${duration(mirrors.age_ms / 1000)} old`);
+// ------------------------------------------------------------ uses of space
+
+function describeAccounts({ lines }, taken) {
+  return [
+    table(["Account", "Size", "Freed"],
+      lines.map(({ name, bytes, remedy }) => [name, numberCell(size(bytes)), remedy ?? ""])),
+    element("p", "muted", `Examined at ${time(taken)}.`),
+  ];
 }
 
-function ageCell(ms, isLate, failure) {
-  return element("td", `state ${isLate || failure ? "warning" : ms === null ? "info" : "good"}`,
-    (ms === null ? "never" : `${duration(ms / 1000)} ago`) + (failure ? ", failing" : isLate ? ", late" : ""));
+function describeKept({ snapshots, snapshots_for_files: forFiles }, taken) {
+  return element("p", "", `Deleting all snapshots frees ${size(forFiles)} for files, or ${size(snapshots)} on the disks `,
+    element("small", "", `as of ${time(taken)}`));
 }
 
-function showBackups({ backups }) {
-  show("backups", !backups ? empty("None known.") : wideTable("",
-    element("tr", "", ["Directory", "Location", "Taken", "Verified"].map((name) => element("th", "", name))),
-    backups.map((job) => element("tr", "", [job.path, job.location].map((text) => element("td", "", text)),
-      ageCell(job.age_ms, job.late, job.failure),
-      ageCell(job.verified_age_ms, job.verify_late, job.verify_failure)))));
+function snapshotRow({ path, name, created_ms: createdMs, scheduled, holds, locked_until_ms: lockedMs }, now) {
+  const notes = [scheduled && "scheduled", lockedMs > now * 1000 && `locked until ${time(lockedMs / 1000)}`,
+    ...holds.map((hold) => `hold: ${hold}`)];
+  return [path, name, time(createdMs / 1000), notes.filter(Boolean).join(", ") || "–"];
 }
 
-// -------------------------------------------------------- usage and quotas
+function describeSnapshots(list, taken) {
+  return list.count === 0 ? empty("None.") : [
+    wideTable(["Directory", "Name", "Taken", "Notes"], list.rows.map((row) => snapshotRow(row, taken))),
+    rest(list, "snapshot", "gabion snapshot list"),
+  ];
+}
 
-function quotaItem(quota) {
+function quotaItem(quota, warningShare) {
   const limits = [quota.bytes_limit && `${size(quota.bytes)} of ${size(quota.bytes_limit)}`,
     quota.files_limit && `${quota.files.toLocaleString("en")} of ${count(quota.files_limit, "file")}`];
   return task(`${capitalized(quota.kind)} ${quota.name}`, percent(quota.used_share), quota.used_share,
-    limits.filter(Boolean).join(", "));
+    limits.filter(Boolean).join(", "), quota.used_share >= warningShare ? "warning" : undefined);
 }
 
-function showUsage({ space }) {
-  const { largest_directories: largest = [], nearly_full_quotas: quotas = [] } = space ?? {};
-  show("kept", space && `snapshots keep ${size(space.snapshots)} more, the trash ${size(space.trash)}`);
-  show("largest", largest.length === 0 ? empty("None known.") : element("table", "",
-    element("tr", "", element("th", "", "Directory"),
-      ["Size", "Files"].map((name) => element("th", "number", name))),
-    largest.map(({ path, bytes, files }) => element("tr", "", element("td", "", path),
-      [size(bytes), files.toLocaleString("en")].map((text) => element("td", "number", text))))));
-  show("quotas", quotas.length === 0 ? empty("None known.") : quotas.map(quotaItem));
+function describeQuotas(list) {
+  return list.count === 0 ? empty("None.")
+    : [...list.rows.map((quota) => quotaItem(quota, list.warning_share)), rest(list, "quota", "gabion quota list")];
 }
 
-// ------------------------------------------------------- mounts and events
+function describeDirectories(directories) {
+  return directories.length === 0 ? empty("None.") : table(["Name", "Size", "Files"],
+    directories.map(({ path, bytes, files }) => [path, ...[size(bytes), files.toLocaleString("en")].map(numberCell)]));
+}
+
+// ----------------------------------------------- backups, clients and events
+
+function ageCell(ms, isLate, failure) {
+  return cell((ms === null ? "never" : `${duration(ms / 1000)} ago`) + (failure ? ", failing" : isLate ? ", late" : ""),
+    `state ${isLate || failure ? "warning" : ms === null ? "info" : "good"}`);
+}
+
+function describeBackups({ backups, mirrors }) {
+  return !backups && !mirrors ? empty("None.") : [
+    mirrors && element("p", "", `${count(mirrors.count, "mirror")}, recovery point ${duration(mirrors.age_ms / 1000)} old`),
+    backups && wideTable(["Directory", "Location", "Taken", "Verified"], backups.map((job) => [job.path, job.location,
+      ageCell(job.age_ms, job.late, job.failure), ageCell(job.verified_age_ms, job.verify_late, job.verify_failure)])),
+  ];
+}
 
 function mountRow(mount) {
   const severity = { active: "good", unresponsive: "warning" }[mount.state] ?? "info";
-  return element("tr", "",
-    [{ s3: "S3 gateway", mount: "Mount" }[mount.kind] ?? "Client", mount.host, mount.location,
-      mount.identity, mount.version].map((text) => element("td", "", text || "–")),
-    element("td", `state ${severity}`, mount.state),
-    [Math.round(mount.ops_per_s).toLocaleString("en"), rate(mount.written_bytes_per_s),
-      rate(mount.read_bytes_per_s)].map((text) => element("td", "number", text)));
+  return [{ s3: "S3 gateway", mount: "Mount" }[mount.kind] ?? "Client",
+    ...[mount.host, mount.location, mount.identity, mount.version].map((text) => text || "–"),
+    cell(mount.state, `state ${severity}`),
+    ...[Math.round(mount.ops_per_s).toLocaleString("en"), rate(mount.written_bytes_per_s),
+      rate(mount.read_bytes_per_s)].map(numberCell)];
 }
 
-function showMounts({ mounts, mounts_error: error }) {
-  if (!mounts?.length) {
-    show("mounts", empty(error ? capitalized(error) : mounts ? "Nothing is mounted." : "Not known."));
-    return;
-  }
-  const sorted = [...mounts].sort((a, b) => a.host.localeCompare(b.host) || a.id - b.id);
-  show("mounts",
-    error !== "" && element("p", "muted", `${capitalized(error)}. This is the last known list.`),
-    wideTable(error ? "outdated" : "",
-      element("tr", "",
-        ["Kind", "Host", "Location", "Identity", "Version", "State"].map((name) => element("th", "", name)),
-        ["Ops/s", "Written", "Read"].map((name) => element("th", "number", name))),
-      sorted.map(mountRow)));
+function describeMounts(mounts) {
+  return mounts.length === 0 ? empty("Nothing is mounted.")
+    : wideTable(["Kind", "Host", "Location", "Identity", "Version", "State", "Ops/s", "Written", "Read"],
+      mounts.toSorted((a, b) => a.host.localeCompare(b.host) || a.id - b.id).map(mountRow));
 }
 
-function showBuckets({ buckets }) {
-  show("buckets", !buckets?.length ? empty(buckets ? "None." : "Not known.") : element("table", "",
-    element("tr", "", element("th", "", "Name"), ["Size", "Files"].map((name) => element("th", "number", name))),
-    buckets.map(({ path, bytes, files }) => element("tr", "", element("td", "", path),
-      [size(bytes), files.toLocaleString("en")].map((text) => element("td", "number", text))))));
-}
-
-function showUsers({ s3_users: users }) {
-  show("users", !users?.length ? empty(users ? "None." : "Not known.") : element("table", "",
-    element("tr", "", ["Name", "Directory", "Access"].map((name) => element("th", "", name))),
-    [...users].sort((a, b) => a.name.localeCompare(b.name)).map((user) => element("tr", "",
-      [user.name, user.path, user.mode === "ro" ? "read-only" : "read and write"]
-        .map((text) => element("td", "", text))))));
+function describeUsers(users) {
+  return users.length === 0 ? empty("None.") : table(["Name", "Directory", "Access"],
+    users.toSorted((a, b) => a.name.localeCompare(b.name))
+      .map((user) => [user.name, user.path, user.mode === "ro" ? "read-only" : "read and write"]));
 }
 
 function showEvents({ events }) {
@@ -448,10 +500,19 @@ function showEvents({ events }) {
 function showState(state) {
   show("cluster", state.cluster && `cluster ${state.cluster} · policy ${state.policy}`);
   show("updated", `updated ${time(state.time)}`);
-  for (const part of [showHealth, showFigures, showHosts, showWork, showDurability, showClasses, showCharts,
-    showUsage, showMounts, showMirrors, showBackups, showBuckets, showUsers, showEvents]) {
-    part(state);
-  }
+  for (const part of [showHealth, showFigures, showHosts, showWork, showCharts, showEvents]) part(state);
+  showReading("durability", state, "durability", describeDurability);
+  showReading("classes", state, "classes", (classes) => classes.map(classItem));
+  showReading("mounts", state, "mounts", describeMounts);
+  showReading("accounts", state, "accounts", describeAccounts);
+  showReading("quotas", state, "quotas", describeQuotas);
+  showReading("kept", state, "accounts", describeKept);
+  byId("kept").hidden = !state.snapshots?.count || !state.accounts;
+  showReading("snapshots", state, "snapshots", describeSnapshots);
+  showReading("largest", state, "largest", describeDirectories);
+  showReading("buckets", state, "buckets", describeDirectories);
+  showReading("users", state, "s3_users", describeUsers);
+  showReading("backups", state, "backups", describeBackups);
 }
 
 // An outdated verdict must not look like a current one.
@@ -468,7 +529,9 @@ async function poll() {
   try {
     // A URL that contains a login would be refused by fetch().
     const url = new URL(`api/state${location.search}`, location.origin + location.pathname);
-    const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    // A page in the background keeps its title current, but causes no further queries.
+    const headers = document.hidden ? { "Gabion-Hidden": "1" } : {};
+    const response = await fetch(url, { headers, signal: AbortSignal.timeout(TIMEOUT_MS) });
     if (response.ok) {
       const age = Number(response.headers.get("Age"));
       showState(await response.json());
@@ -483,4 +546,9 @@ async function poll() {
   setTimeout(poll, POLL_MS);
 }
 
+// The cards are never replaced, so they keep the focus, and the arrow keys scroll the one that has it.
+for (const card of document.querySelectorAll(".card")) {
+  card.tabIndex = 0;
+  card.ariaLabel ??= card.querySelector("h2").firstChild.textContent.trim();
+}
 poll();

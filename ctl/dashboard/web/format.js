@@ -9,8 +9,12 @@ export function element(tag, className, ...children) {
   return node;
 }
 
+// As size_text() of the commands, whose printf() rounds a half to the even digit.
+const DECIMALS = [0, 1, 2].map((n) => new Intl.NumberFormat("en",
+  { minimumFractionDigits: n, maximumFractionDigits: n, roundingMode: "halfEven" }));
+
 function threeDigits(value) {
-  return value.toFixed(value >= 99.95 || value === 0 ? 0 : value >= 9.995 ? 1 : 2);
+  return DECIMALS[value >= 99.95 || value === 0 ? 0 : value >= 9.995 ? 1 : 2].format(value);
 }
 
 export function size(bytes) {
@@ -38,17 +42,19 @@ export function duration(seconds) {
   return count(Math.round(seconds / length), name);
 }
 
+// As percent_text() of the commands.
 export function percent(fraction) {
-  return `${Math.floor(fraction * 100)}%`;
+  return `${Math.floor(fraction * 100 + 1e-9)}%`;
 }
 
 // The local time of day, after the date if that is not today.
 export function time(seconds) {
   const date = new Date(seconds * 1000);
   const clock = date.toLocaleTimeString("en-GB");
+  const year = date.getFullYear() === new Date().getFullYear() ? undefined : "numeric";
   return date.toDateString() === new Date().toDateString()
     ? clock
-    : `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${clock.slice(0, 5)}`;
+    : `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short", year })} ${clock.slice(0, 5)}`;
 }
 
 export function capitalized(text) {
