@@ -56,7 +56,7 @@ mount_tests = {
   },
   'monitoring': {
     'mount': {'dashboard_http': 10, 'metrics': 5, 'notify': 15},
-    'extended': {'dashboard': 40, 'health': 20, 'monitoring': 10, 'redundancy': 30},
+    'extended': {'dashboard': 90, 'health': 20, 'monitoring': 10, 'redundancy': 30},
   },
   'mounting': {
     'mount': {

@@ -13,6 +13,7 @@ import urllib.error
 import urllib.request
 
 TIMEOUT_S = 120
+TAB, END = "\ue004", "\ue010"
 # The browser must not contact anything but the page under test.
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
          "--disable-background-networking", "--disable-component-update", "--disable-sync",
@@ -58,6 +59,11 @@ class Browser:
         while not re.search(pattern, text := self.text(selector)):
             assert time.monotonic() < deadline, f"{selector} is {text!r}, not {pattern!r}"
             time.sleep(0.3)
+
+    def press(self, key):
+        """`key` is a character, or WebDriver's code of a key."""
+        strokes = [{"type": kind, "value": key} for kind in ("keyDown", "keyUp")]
+        self.call("/actions", {"actions": [{"type": "key", "id": "keys", "actions": strokes}]})
 
     def errors(self):
         """The console's errors since the last call."""
