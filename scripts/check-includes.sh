@@ -9,7 +9,7 @@ bad=0
 # Folders joined by "+" form one layer, and may include each other.
 # Each program builds on the shared folders and on no other program.
 shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc+common/rpc/express+common/rpc/grpc,rpc/path} proto
-    cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health})
+    cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health,conditions})
 library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,version,snapshot,feed,bulk,handover})
 mount=(fusefs/{ops,options,system,process,unit,sleep,echo} fusefs/mount+fusefs/handover fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,sts,lock,object,bucket,multipart,lifecycle,events} gateway)

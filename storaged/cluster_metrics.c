@@ -4,6 +4,7 @@
 
 #include "cluster/health/durability.h"
 #include "cluster/map/id_list.h"
+#include "cluster/usage/usage_client.h"
 #include "common/clock.h"
 #include "common/metrics.h"
 
@@ -12,29 +13,117 @@
 /* Scrapes are not authenticated, so this limits the load that they cause. */
 #define VALID_MS 2000
 
+/* The list of snapshots may be long, and a hold matters only after a day. */
+#define SNAPSHOTS_VALID_MS (INT64_C(3600) * 1000)
+
+void cluster_metrics_update(struct cluster_metrics *metrics,
+                            const struct cluster_status *status)
+{
+    struct arena arena = { 0 };
+    const struct durability_list list = durability_list(status, NULL, &arena);
+    struct findings findings = { .status = status,
+                                 .observer = { .classes = &metrics->classes,
+                                               .durability = &list,
+                                               .needs_spread =
+                                                   &metrics->needs_spread },
+                                 .arena = &arena };
+
+    if (metrics->map_version != status->map->version) {
+        metrics->map_version = status->map->version;
+        metrics->needs_spread = host_tolerance_needs_spread(status->map);
+    }
+    metrics->min_nines = status->map->min_nines;
+    metrics->health = status->health;
+    metrics->n_losable = status->n_losable;
+    metrics->hosts = host_tolerance_get(status);
+    metrics->classes = class_status_list(status);
+    metrics->nines = list.n > 0 ? list.weakest->estimate.nines : NAN;
+    conditions_find(&findings);
+    arena_close(&arena);
+
+    /* A node that sees no leader may be cut off, and rules nothing out. */
+    for (size_t i = 0; i < CONDITIONS; i++) {
+        unsigned traits = condition_table[i].traits;
+
+        metrics->holds[i] = findings.counts[i] > 0;
+        metrics->is_known[i] =
+            (traits & TRAIT_LOCAL) == 0 &&
+            (metrics->holds[i] ||
+             (status->shards[0].leader != NULL &&
+              ((traits & TRAIT_LISTED) == 0 || status->quotas != NULL)));
+    }
+}
+
+/* Only the leader of shard 0 calls this, so that the lists cross no network.
+ * The caller frees the result, which is `status->quotas`. */
+static Gabion__ListQuotasReply *fetch_lists(struct cluster_metrics *metrics,
+                                            struct rpc_client *rpc,
+                                            struct cluster_status *status)
+{
+    struct usage_client usage = { .rpc = rpc,
+                                  .map = status->map,
+                                  .timeout_ms = QUERY_MS,
+                                  .leaders = {
+                                      status->shards[0].leader->node } };
+    Gabion__ListQuotasReply *quotas = NULL;
+
+    if (usage_client_list_quotas(&usage, false, &quotas) != 0) {
+        return NULL;
+    }
+    status->quotas = quotas;
+    if (metrics->holds[CONDITION_MIRROR_HOLD] ||
+        clock_mono_ms() >= metrics->snapshots_due_ms) {
+        status_fetch_schedules(status, rpc, QUERY_MS);
+        metrics->snapshots_due_ms = clock_mono_ms() + SNAPSHOTS_VALID_MS;
+    } else {
+        status_fetch_backups(status, rpc, QUERY_MS);
+    }
+    return quotas;
+}
+
 static void refresh(struct cluster_metrics *metrics,
                     struct rpc_client *rpc,
-                    struct cluster_map *map)
+                    struct cluster_map *map,
+                    uint32_t node)
 {
     struct cluster_status status;
 
-    *metrics = (struct cluster_metrics){ .health = HEALTH_UNKNOWN,
-                                         .nines = NAN,
-                                         .min_nines = map->min_nines };
     if (status_query(rpc, map, clock_mono_ms() + QUERY_MS, &status) == 0) {
-        struct arena arena = { 0 };
-        const struct durability_list list =
-            durability_list(&status, NULL, &arena);
+        const struct replica_status *leader = status.shards[0].leader;
+        Gabion__ListQuotasReply *quotas =
+            leader != NULL && leader->node == node
+                ? fetch_lists(metrics, rpc, &status)
+                : NULL;
 
-        metrics->health = status.health;
-        metrics->n_losable = status.n_losable;
-        metrics->hosts = host_tolerance_get(&status);
-        metrics->classes = class_status_list(&status);
-        metrics->nines = list.n > 0 ? list.weakest->estimate.nines : NAN;
-        arena_close(&arena);
+        cluster_metrics_update(metrics, &status);
+        gabion__list_quotas_reply__free_unpacked(quotas, NULL);
         status_clear(&status);
+    } else {
+        *metrics = (struct cluster_metrics){ .health = HEALTH_UNKNOWN,
+                                             .nines = NAN,
+                                             .min_nines = map->min_nines };
     }
     metrics->valid_until_ms = clock_mono_ms() + VALID_MS;
+}
+
+static void write_conditions(const struct cluster_metrics *metrics, FILE *page)
+{
+    metric_begin(page, "gabion_cluster_condition", METRIC_GAUGE,
+                 "Whether a condition of gabion status holds");
+    for (enum condition_id id = 0; id < CONDITIONS; id++) {
+        const struct metric_label labels[] = {
+            { "condition", condition_table[id].name },
+            { "severity",
+              severity_name(condition_severity(id, metrics->health)) },
+            { "text", condition_table[id].text },
+            { "advice", condition_table[id].advice },
+        };
+
+        if (metrics->is_known[id]) {
+            metric_sample(page, "gabion_cluster_condition", labels,
+                          sizeof labels / sizeof *labels, metrics->holds[id]);
+        }
+    }
 }
 
 static void write_classes(const struct class_list *list, FILE *page)
@@ -73,7 +162,7 @@ static void write_classes(const struct class_list *list, FILE *page)
     }
 }
 
-static void write_result(const struct cluster_metrics *metrics, FILE *page)
+void cluster_metrics_print(const struct cluster_metrics *metrics, FILE *page)
 {
     metric_write(
         page, "gabion_cluster_health", METRIC_GAUGE,
@@ -95,6 +184,7 @@ static void write_result(const struct cluster_metrics *metrics, FILE *page)
     metric_write(page, "gabion_cluster_min_nines", METRIC_GAUGE,
                  "The setting min_nines", metrics->min_nines);
     write_classes(&metrics->classes, page);
+    write_conditions(metrics, page);
 }
 
 void cluster_metrics_write(struct cluster_metrics *metrics,
@@ -107,9 +197,9 @@ void cluster_metrics_write(struct cluster_metrics *metrics,
     if (id_list_has32(map->shards[0].replicas, map->shards[0].n_replicas,
                       node)) {
         if (clock_mono_ms() >= metrics->valid_until_ms) {
-            refresh(metrics, sources->rpc, map);
+            refresh(metrics, sources->rpc, map, node);
         }
-        write_result(metrics, page);
+        cluster_metrics_print(metrics, page);
     }
     cluster_map_unref(map);
 }

@@ -97,3 +97,14 @@ struct class_list class_status_list(const struct cluster_status *status)
     arena_close(&arena);
     return list;
 }
+
+/* A node that has just been added has no class yet. */
+bool status_classes_are_several(const struct cluster_map *map)
+{
+    unsigned classes = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        classes |= 1u << map->nodes[i].disk_class;
+    }
+    return __builtin_popcount(classes & ~(1u << DISK_CLASS_ANY)) > 1;
+}

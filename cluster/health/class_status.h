@@ -26,3 +26,6 @@ struct class_list class_status_list(const struct cluster_status *status);
 
 /* The static name of a node's class, which may be "unknown". */
 const char *class_status_name(uint32_t disk_class);
+
+/* Whether the nodes have more than one known class. */
+bool status_classes_are_several(const struct cluster_map *map);

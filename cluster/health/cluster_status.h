@@ -12,6 +12,7 @@
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/snapshot.pb-c.h"
+#include "proto/usage.pb-c.h"
 
 struct space_accounts;
 
@@ -184,6 +185,7 @@ struct cluster_status {
     Gabion__ListMountsReply *mounts; /* owned; NULL: not fetched */
     Gabion__ListSnapshotsReply *schedules; /* owned; NULL: not fetched */
     Gabion__ListSnapshotsReply *snapshots; /* owned; NULL: not fetched */
+    const Gabion__ListQuotasReply *quotas; /* borrowed; NULL: not fetched */
     const struct space_accounts *accounts; /* borrowed; NULL: not fetched */
 };
 

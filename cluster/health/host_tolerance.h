@@ -8,10 +8,6 @@
 #include "cluster/health/cluster_status.h"
 
 /* The warning for a cluster whose placement ignores its hosts. */
-#define HOST_TOLERANCE_WARNING                                        \
-    "blocks are not spread over the hosts, so one host may hold too " \
-    "many of them: run 'gabion cluster spread'"
-
 struct host_tolerance {
     size_t n_hosts; /* with a node that is not dead */
     int n_losable;  /* any this many may fail without making data or metadata
@@ -43,5 +39,5 @@ struct class_tolerance host_tolerance_of_class(
     const struct cluster_status *status,
     uint32_t disk_class);
 
-/* Whether HOST_TOLERANCE_WARNING applies to the cluster. */
+/* Whether the cluster needs `gabion cluster spread`. */
 bool host_tolerance_needs_spread(const struct cluster_map *map);

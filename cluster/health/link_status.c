@@ -1,5 +1,6 @@
 #include "cluster/health/link_status.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -97,4 +98,25 @@ size_t status_links_count(const struct cluster_status *status)
     }
     free(links.list);
     return n;
+}
+
+struct errmsg status_link_end_name(const struct cluster_status *status,
+                                   size_t end)
+{
+    size_t n_nodes = status->map->n_nodes;
+    struct errmsg name = { "this machine" };
+
+    if (end < n_nodes) {
+        errmsg_set(&name, "node %" PRIu32, status->map->nodes[end].id);
+    } else if (end > n_nodes && status->mounts != NULL) {
+        const Gabion__MountInfo *mount =
+            status->mounts->mount[end - n_nodes - 1];
+
+        errmsg_set(&name, "%s %.60s on %.40s",
+                   mount->report->kind == GABION__MOUNT_KIND__MOUNT_S3
+                       ? "gateway"
+                       : "mount",
+                   mount->report->location, mount->host);
+    }
+    return name;
 }

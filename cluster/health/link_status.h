@@ -26,3 +26,7 @@ uint64_t status_link_pair(const struct link *link);
 /* The number of pairs of nodes with a faulty link. Those of clients do not
  * count, because no client decides on the health of the cluster. */
 size_t status_links_count(const struct cluster_status *status);
+
+/* Name an end, such as "node 3". */
+struct errmsg status_link_end_name(const struct cluster_status *status,
+                                   size_t end);

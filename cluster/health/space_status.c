@@ -57,6 +57,16 @@ static struct disk_uses list_uses(const struct cluster_status *status,
     return uses;
 }
 
+bool status_space_is_below(unsigned percent,
+                           uint64_t total,
+                           uint64_t used,
+                           uint64_t available)
+{
+    uint64_t size = available >= AMPLE_BYTES ? used + available : total;
+
+    return available < size / 100 * percent;
+}
+
 /* Add the node to the set for its share of free space, if that is low. */
 static void add_if_low(const struct disk_uses *uses,
                        const struct node_space *disk,
@@ -64,13 +74,13 @@ static void add_if_low(const struct disk_uses *uses,
 {
     const struct disk_use *use = SEARCH(uses->list, uses->n, by_filesystem,
                                         .filesystem = disk->filesystem);
-    uint64_t size = use != NULL && disk->available >= AMPLE_BYTES
-                        ? use->used + disk->available
-                        : disk->total;
+    uint64_t used = use != NULL ? use->used : disk->total - disk->available;
 
-    if (disk->available < size / 100 * SPACE_VERY_LOW_PERCENT) {
+    if (status_space_is_below(SPACE_VERY_LOW_PERCENT, disk->total, used,
+                              disk->available)) {
         node_set_add(&disks->very_low, disk->node);
-    } else if (disk->available < size / 100 * SPACE_LOW_PERCENT) {
+    } else if (status_space_is_below(SPACE_LOW_PERCENT, disk->total, used,
+                                     disk->available)) {
         node_set_add(&disks->low, disk->node);
     }
 }

@@ -35,3 +35,10 @@ struct space_status {
 
 /* The nodes and shards in `status` must already be classified. */
 struct space_status status_space_get(const struct cluster_status *status);
+
+/* Whether less than `percent` of some disks is free. While they have ample
+ * space, only the `used` bytes of Gabion count, and no other program's. */
+bool status_space_is_below(unsigned percent,
+                           uint64_t total,
+                           uint64_t used,
+                           uint64_t available);

@@ -1,1 +1,1 @@
-common_sources += files('unit_name.c', 'utf8.c')
+common_sources += files('size_text.c', 'unit_name.c', 'utf8.c')

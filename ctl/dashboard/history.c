@@ -23,16 +23,6 @@
 /* The key that identifies a history file. Its value is the cluster's id. */
 #define FILE_KEY "gabion_dashboard_history"
 
-const char *severity_name(enum severity severity)
-{
-    static const char *const names[] = { [SEVERITY_CRITICAL] = "critical",
-                                         [SEVERITY_WARNING] = "warning",
-                                         [SEVERITY_INFO] = "info",
-                                         [SEVERITY_GOOD] = "good" };
-
-    return names[severity];
-}
-
 int history_init(struct history *history)
 {
     *history = (struct history){ json_array(), json_array(), json_array() };

@@ -17,16 +17,6 @@
 #define HISTORY_CAPACITY_MAX 512u
 #define HISTORY_EVENTS_MAX   200u
 
-enum severity {
-    SEVERITY_CRITICAL,
-    SEVERITY_WARNING,
-    SEVERITY_INFO,
-    SEVERITY_GOOD,
-};
-
-/* The name of a severity in JSON. Static. */
-const char *severity_name(enum severity severity);
-
 /* All members are owned. */
 struct history {
     /* [time, bytes written/s, bytes read/s, commits/s, and the mean latency in

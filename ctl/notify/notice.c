@@ -7,9 +7,7 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
-#include "ctl/dashboard/advice.h"
-#include "ctl/status/status_space.h"
-#include "ctl/util/backup_figures.h"
+#include "ctl/status/status_conditions.h"
 
 struct warnings {
     size_t n;
@@ -17,16 +15,16 @@ struct warnings {
     struct errmsg first;
 };
 
-/* A status_warning_cb. */
-static void add_warning(const char *text, void *context)
+/* The advice does not count, because it follows the accounts of space. */
+static void add_warning(struct warnings *warnings,
+                        const struct finding *finding)
 {
-    struct warnings *warnings = context;
     uint32_t checksum = 0;
 
     if (warnings->n++ == 0) {
-        errmsg_set(&warnings->first, "%s", text);
+        errmsg_set(&warnings->first, "%s", finding->problem);
     }
-    for (; *text != '\0'; text++) {
+    for (const char *text = finding->problem; *text != '\0'; text++) {
         if (isalpha((unsigned char)*text)) {
             checksum = checksum_extend_crc32c(checksum, text, 1);
         }
@@ -67,62 +65,40 @@ static void set_subject(struct notice *notice,
                separator, reason);
 }
 
-static const char *get_text(const json_t *object, const char *key)
-{
-    return json_string_value(json_object_get(object, key));
-}
-
-/* Items without an action are warnings, which the status has too. */
-static void print_advice(const json_t *item, FILE *file)
-{
-    const json_t *commands = json_object_get(item, "commands");
-
-    if (*get_text(item, "action") == '\0') {
-        return;
-    }
-    (void)fprintf(file, "%s: %s\n", get_text(item, "problem"),
-                  get_text(item, "action"));
-    for (size_t i = 0; i < json_array_size(commands); i++) {
-        const json_t *command = json_array_get(commands, i);
-        const char *purpose = get_text(command, "purpose");
-
-        (void)fprintf(file, "    %s%s%s\n", get_text(command, "command"),
-                      *purpose != '\0' ? "    # " : "", purpose);
-    }
-    (void)fputc('\n', file);
-}
-
 static char *format_details(const struct sample *sample)
 {
-    const struct history no_history = { 0 };
-    json_t *advice = advice_list(sample, &no_history);
     char *text = NULL;
     size_t size = 0;
     FILE *file = open_memstream(&text, &size);
 
     if (file != NULL) {
-        for (size_t i = 0; i < json_array_size(advice); i++) {
-            print_advice(json_array_get(advice, i), file);
-        }
         status_print(&sample->status, false, file);
         (void)fclose(file);
     }
-    json_decref(advice);
     return text;
 }
 
 static struct notice summarize(const struct cluster_status *status)
 {
-    const struct space_status space = status_space_get(status);
+    struct arena arena = { 0 };
+    struct findings findings = { .status = status, .arena = &arena };
     struct notice notice = { .health = status_health_name(status->health) };
     bool has_fault = status->health >= HEALTH_DEGRADED;
     struct warnings backups = { 0 };
     struct warnings all = { 0 };
     struct errmsg reasons;
 
-    backup_figures_warn(status->schedules, add_warning, &backups);
-    status_space_warn(&space, add_warning, &all);
-    status_find_warnings(status, false, add_warning, &all);
+    status_conditions_find(&findings, true);
+    for (const struct finding *finding = findings.first; finding != NULL;
+         finding = finding->next) {
+        if (finding_is_warning(finding)) {
+            add_warning(&all, finding);
+        }
+        if ((finding->condition->traits & TRAIT_BACKUP) != 0) {
+            add_warning(&backups, finding);
+        }
+    }
+    arena_close(&arena);
     notice.condition = compute_condition(status, &all);
     notice.is_provisional = status->health == HEALTH_UNKNOWN && backups.n == 0;
     notice.needs_reminder = has_fault || backups.n > 0;

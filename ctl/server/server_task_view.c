@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
+#include "ctl/status/status_conditions.h"
 #include "ctl/status/status_disks.h"
 
 #define STATUS_MS 3000
@@ -139,10 +140,24 @@ bool task_refresh(struct task *task, struct errmsg *why)
     return true;
 }
 
-/* status_warning_cb */
-static void print_warning(const char *warning, void *file)
+/* Print what keeps the cluster from serving, and not its consequences. */
+static void print_causes(const struct cluster_status *status)
 {
-    (void)fprintf(file, "warning: %s\n", warning);
+    struct arena arena = { 0 };
+    struct findings findings = { .status = status, .arena = &arena };
+
+    status_conditions_find(&findings, false);
+    for (const struct finding *finding = findings.first; finding != NULL;
+         finding = finding->next) {
+        ptrdiff_t id = finding->condition - condition_table;
+
+        if (id == CONDITION_NODE_DOWN || id == CONDITION_PAIR_STOPPED ||
+            id == CONDITION_NO_QUORUM) {
+            status_conditions_print_one(finding, id == CONDITION_NO_QUORUM,
+                                        stderr);
+        }
+    }
+    arena_close(&arena);
 }
 
 int task_await(struct task *task, task_condition_fn *is_met, struct errmsg *msg)
@@ -162,7 +177,7 @@ int task_await(struct task *task, task_condition_fn *is_met, struct errmsg *msg)
         }
         (void)fprintf(stderr, "waiting for the cluster: %s\n", why.text);
         if (is_patient && task->status.map != NULL) {
-            status_disks_warn_down(&task->status, print_warning, stderr);
+            print_causes(&task->status);
         }
         backoff =
             backoff_until(clock_mono_ms() + TASK_PATIENCE_MS, TASK_PAUSE_MS);

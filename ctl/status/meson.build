@@ -1,5 +1,4 @@
 ctl_sources += files(
-  'bottleneck.c',
   'accounts_print.c',
   'activity.c',
   'change_check.c',
@@ -16,6 +15,7 @@ ctl_sources += files(
   'status_classes.c',
   'status_clocks.c',
   'status_command.c',
+  'status_conditions.c',
   'status_disks.c',
   'status_durability.c',
   'status_journals.c',
@@ -25,6 +25,5 @@ ctl_sources += files(
   'status_repair.c',
   'status_slow.c',
   'status_space.c',
-  'status_warn.c',
   'top.c',
 )

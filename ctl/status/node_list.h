@@ -3,11 +3,8 @@
 
 #include <stdio.h>
 
+#include "cluster/health/node_state.h"
 #include "ctl/status/status.h"
-
-/* Return the state of the node at index `i` of the map, as one of the words
- * that --help explains. Static. */
-const char *node_state(const struct cluster_status *status, size_t i);
 
 /* Print the nodes with their state and usage, as text or as one JSON object. */
 void node_list(const struct cluster_status *status, bool json, FILE *file);

@@ -154,38 +154,6 @@ void slot_balance_plan(const uint64_t inodes[METADATA_SLOTS],
     }
 }
 
-void slot_balance_warn(const struct cluster_status *status,
-                       status_warning_cb *report,
-                       void *context)
-{
-    const struct shard_status *largest = NULL;
-    struct errmsg warning;
-    uint64_t mean = 0;
-
-    for (size_t i = 0; i < status->n_shards; i++) {
-        const struct shard_status *shard = &status->shards[i];
-
-        if (shard->leader == NULL) {
-            return;
-        }
-        mean += shard->leader->n_inodes / status->n_shards;
-        if (largest == NULL ||
-            shard->leader->n_inodes > largest->leader->n_inodes) {
-            largest = shard;
-        }
-    }
-    if (largest == NULL || cluster_slots_count_pending(status->map) > 0 ||
-        largest->leader->n_inodes <= 2 * mean + SLOT_BALANCE_EXCESS) {
-        return;
-    }
-    errmsg_set(&warning,
-               "the metadata is unbalanced: shard %" PRIu32 " has %" PRIu64
-               " inodes, and the mean is %" PRIu64
-               ": run gabion shards rebalance",
-               largest->id, largest->leader->n_inodes, mean);
-    report(warning.text, context);
-}
-
 void slot_balance_print_moves(const struct cluster_map *map, FILE *file)
 {
     size_t n = cluster_slots_count_pending(map);

@@ -7,6 +7,7 @@
 
 #include "cli/output/json.h"
 #include "cli/output/mirror_figures.h"
+#include "cluster/conditions/condition.h"
 #include "cluster/health/cluster_status.h"
 #include "cluster/health/repair_status.h"
 
@@ -29,18 +30,6 @@ MUST_CHECK int status_collect_stable(struct rpc_client *rpc,
                                      int64_t timeout_ms,
                                      int64_t patience_ms,
                                      struct cluster_status *ret_status);
-
-/* Call `report` with each warning: faulty links, missing keys, mass-deletion
- * alarms, certificates that expire soon or are not renewed, edits of
- * cluster.conf that have no effect, clock skew, blocks that are not spread over
- * the hosts, and a disk that limits the capacity. For the warnings about space,
- * see status_space.h. With `is_brief`, only the first few of each kind are
- * reported, and then the number of the others. */
-typedef void status_warning_cb(const char *warning, void *context);
-void status_find_warnings(const struct cluster_status *status,
-                          bool is_brief,
-                          status_warning_cb *report,
-                          void *context);
 
 /* Print the status as text, starting with the health and its reasons. Shards
  * are listed only if they have a problem, or with `verbose`. So are the nodes
@@ -73,12 +62,6 @@ void status_print_repair(const struct cluster_status *status, FILE *file);
 
 /* Add the members "repair" and "rewrite" to a JSON object. */
 void status_put_repair(const struct cluster_status *status, json_t **object);
-
-/* Fetch the details of backup jobs, missed schedules and snapshots, if there
- * are any. */
-void status_fetch_schedules(struct cluster_status *status,
-                            struct rpc_client *rpc,
-                            int64_t timeout_ms);
 
 /* As the leader of shard 0 reports them; zeros if there is none. */
 struct mirror_figures status_mirrors(const struct cluster_status *status);

@@ -3,19 +3,7 @@
 #include <inttypes.h>
 
 #include "cli/output/size_text.h"
-#include "cluster/health/class_status.h"
 #include "common/object/policy.h"
-
-/* A node that has just been added has no class yet. */
-bool status_classes_are_several(const struct cluster_map *map)
-{
-    unsigned classes = 0;
-
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        classes |= 1u << map->nodes[i].disk_class;
-    }
-    return __builtin_popcount(classes & ~(1u << DISK_CLASS_ANY)) > 1;
-}
 
 static void print_class(const struct class_status *sum, FILE *file)
 {
@@ -92,77 +80,4 @@ void status_classes_put(const struct cluster_status *status, json_t **object)
         json_append(&array, class_json(&list.classes[i]));
     }
     json_put(object, "classes", array);
-}
-
-/* How many more nodes the widest policy of the class needs. */
-static uint32_t count_missing(const struct cluster_map *map,
-                              uint32_t disk_class)
-{
-    uint32_t n = map->classes[disk_class].n_assigned;
-
-    for (size_t i = 0; i < map->n_nodes && n > 0; i++) {
-        const struct cluster_node *node = &map->nodes[i];
-
-        n -= node->disk_class == disk_class && !node->is_dead &&
-             !node->is_draining;
-    }
-    return n;
-}
-
-/* Whether the class assigns blocks to a usable node of another class. */
-static bool borrows(const struct cluster_map *map, uint32_t disk_class)
-{
-    const struct placement *placement =
-        placement_of_class(map->placement, disk_class);
-    const uint32_t *list = placement_table(placement);
-    uint32_t n_assigned = map->classes[disk_class].n_assigned;
-
-    /* The failure domains force that on every list, so the first one tells. */
-    for (uint32_t i = 0; i < n_assigned; i++) {
-        if (cluster_map_node(map, list[i])->disk_class != disk_class) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void status_classes_warn(const struct cluster_status *status,
-                         status_warning_cb *report,
-                         void *context)
-{
-    for (uint32_t i = 0; i < DISK_CLASSES; i++) {
-        Gabion__Spill spill = status->map->classes[i].spill;
-        bool is_full = spill == GABION__SPILL__SPILL_FULL;
-        uint32_t n_missing = count_missing(status->map, i);
-        struct errmsg warning;
-
-        if (n_missing > 0) {
-            errmsg_set(&warning,
-                       "the class %s lacks %" PRIu32
-                       " node%s for its policies, so blocks are missing or on "
-                       "slower disks: replace or add such disks",
-                       disk_class_name(i), n_missing,
-                       n_missing == 1 ? "" : "s");
-            report(warning.text, context);
-        } else if (borrows(status->map, i)) {
-            errmsg_set(&warning,
-                       "the class %s has too few failure domains for its "
-                       "policies, so some "
-                       "blocks are on slower disks: add such disks to another "
-                       "host or zone",
-                       disk_class_name(i));
-            report(warning.text, context);
-        }
-        if (spill != GABION__SPILL__SPILL_NONE) {
-            errmsg_set(&warning,
-                       "the class %s %s, so new data of its hot tier spills to "
-                       "the cold tier: %s",
-                       disk_class_name(i),
-                       is_full ? "is full" : "has too few nodes up",
-                       is_full
-                           ? "add such disks, or let data become cold sooner"
-                           : "bring them back, or replace them");
-            report(warning.text, context);
-        }
-    }
 }

@@ -18,8 +18,3 @@ struct status_expiry status_clocks_expiry(const struct cluster_status *status);
 /* Print a line while expiry lags. That is normal after a shutdown, so it is no
  * warning. */
 void status_clocks_print(const struct cluster_status *status, FILE *file);
-
-/* Report a lack of agreement, and each clock that is wrong. */
-void status_clocks_warn(const struct cluster_status *status,
-                        status_warning_cb *report,
-                        void *context);

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "ctl/status/df.h"
 #include "ctl/status/repair_wait.h"
+#include "ctl/status/space_use.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_certificates.h"
 #include "ctl/status/status_journals.h"
@@ -23,10 +24,10 @@ static const char status_help[] =
     "gabion status [--verbose] [--json]\n"
     "\n"
     "Show the cluster's health and the reasons for it, how many more nodes and hosts\n"
-    "may fail, the progress of repairs, and the state and space of each node. Warn\n"
-    "about disks that are nearly full, writes that fail, clock skew, and\n"
-    "certificates that expire within 30 days or cannot be renewed. Also show the\n"
-    "estimate of gabion durability, and each class of disks if there are several.\n"
+    "may fail, the progress of repairs, and the state and space of each node. List\n"
+    "each problem with its remedy, such as nodes that are down, disks and quotas that\n"
+    "are nearly full, clock skew, and certificates that expire within 30 days. Also\n"
+    "show the estimate of gabion durability, and each class of disks, if several.\n"
     "Unsaved changes that this user's mounts have left on this machine come first.\n"
     "\n"
     "Health:\n"
@@ -153,6 +154,7 @@ static int run_status(const struct tree_call *call, struct errmsg *msg)
                                  [HEALTH_AT_RISK] = TREE_EXIT_CRITICAL };
     struct space_accounts accounts;
     struct cluster_status status;
+    struct space_use use;
     int rc = status_collect_stable(call->rpc, call->map, STATS_TIMEOUT_MS,
                                    ELECTION_MS, &status);
 
@@ -164,6 +166,8 @@ static int run_status(const struct tree_call *call, struct errmsg *msg)
             0) {
         status.accounts = &accounts;
     }
+    use = space_use_query(call->rpc, &status);
+    status.quotas = use.figures;
     status_fetch_schedules(&status, call->rpc, STATS_TIMEOUT_MS);
     status_certificates_fetch_mounts(&status, call->rpc,
                                      clock_mono_ms() + STATS_TIMEOUT_MS);
@@ -173,6 +177,7 @@ static int run_status(const struct tree_call *call, struct errmsg *msg)
         status_print(&status, tree_call_has(call, "verbose"), call->file);
     }
     rc = exits[status.health];
+    space_use_close(&use);
     status_clear(&status);
     return rc;
 }

@@ -4,8 +4,10 @@
 #include <math.h>
 
 #include "cli/output/size_text.h"
+#include "cluster/conditions/finders.h"
 #include "common/object/policy.h"
 #include "ctl/status/policy_choice.h"
+#include "ctl/status/status_conditions.h"
 
 #define INDENT "  "
 
@@ -145,59 +147,19 @@ void status_durability_print(const struct cluster_status *status,
     arena_close(&arena);
 }
 
-static const char *advise_on_sharing(const struct durability_basis *basis)
-{
-    return basis->pool.on_filesystem > 1
-               ? "give each node a disk of its own"
-               : "its metadata is on too few disks, so add hosts, or give each "
-                 "node its own metadata disk";
-}
-
-/* The text has no estimate, which varies and would repeat notifications. */
-void status_durability_warn(const struct cluster_status *status,
-                            status_warning_cb *report,
-                            void *context)
-{
-    uint32_t goal = status->map->min_nines;
-    struct arena arena = { 0 };
-    const struct durability_list list =
-        goal > 0 ? durability_list(status, NULL, &arena)
-                 : (struct durability_list){ 0 };
-
-    for (size_t i = 0; i < list.n; i++) {
-        const struct durability *estimate = &list.rows[i].estimate;
-        const char *remedy =
-            estimate->separate_nines >= goal
-                ? advise_on_sharing(list.rows[i].basis)
-            : i > 0 ? "'gabion policy DIR POLICY -R' converts it"
-                    : arena_printf(&arena,
-                                   "replace any dead disks, or run 'gabion "
-                                   "durability --nines %" PRIu32 "'",
-                                   goal);
-
-        if (estimate->nines < goal) {
-            report(arena_printf(&arena,
-                                "data in %s has fewer than the %" PRIu32
-                                " nines of min_nines: %s",
-                                name_of(estimate->policy, &arena), goal,
-                                remedy),
-                   context);
-        }
-    }
-    arena_close(&arena);
-}
-
-static void print_warning(const char *warning, void *file)
-{
-    (void)fprintf(file, "warning: %s\n", warning);
-}
-
 void status_durability_print_all(const struct cluster_status *status,
                                  const struct loss_assumptions *given,
                                  FILE *file)
 {
+    struct arena arena = { 0 };
+    struct findings findings = { .status = status,
+                                 .arena = &arena,
+                                 .n_max = SIZE_MAX };
+
     status_durability_print(status, given, file);
-    status_durability_warn(status, print_warning, file);
+    find_durability(&findings);
+    status_conditions_print(&findings, false, file);
+    arena_close(&arena);
 }
 
 /* --------------------------------------------------------------------- JSON */

@@ -19,12 +19,8 @@ json_t *status_durability_json(const struct cluster_status *status,
 void status_durability_print_sharing(const struct durability *estimate,
                                      FILE *file);
 
-/* Report an estimate below the setting min_nines. */
-void status_durability_warn(const struct cluster_status *status,
-                            status_warning_cb *report,
-                            void *context);
-
-/* Print the estimates, and then those warnings, which ignore `given`. */
+/* Print the estimates, and then the warnings of min_nines, which ignore
+ * `given`. */
 void status_durability_print_all(const struct cluster_status *status,
                                  const struct loss_assumptions *given,
                                  FILE *file);

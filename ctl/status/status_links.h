@@ -14,11 +14,5 @@ bool status_links_await_relays(struct cluster_status *status,
                                struct rpc_client *rpc,
                                int64_t until_ms);
 
-/* Call `report` once for each likely cause: a machine that several faults have
- * in common, or else a single link. */
-void status_links_warn(const struct cluster_status *status,
-                       status_warning_cb *report,
-                       void *context);
-
 /* Add the member "link_faults" to a JSON object. */
 void status_links_put(const struct cluster_status *status, json_t **object);

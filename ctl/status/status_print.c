@@ -6,13 +6,13 @@
 #include "cluster/health/host_tolerance.h"
 #include "cluster/map/cluster_slots.h"
 #include "common/object/policy.h"
-#include "ctl/status/accounts_print.h"
 #include "ctl/status/maintenance_status.h"
 #include "ctl/status/node_list.h"
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_classes.h"
 #include "ctl/status/status_clocks.h"
+#include "ctl/status/status_conditions.h"
 #include "ctl/status/status_disks.h"
 #include "ctl/status/status_durability.h"
 #include "ctl/status/status_links.h"
@@ -270,11 +270,6 @@ static void print_health(const struct cluster_status *status, FILE *file)
                   reasons.text[0] != '\0' ? ": " : "", reasons.text);
 }
 
-static void print_warning(const char *warning, void *file)
-{
-    (void)fprintf(file, "warning: %s\n", warning);
-}
-
 /* `what` is "host" or "zone". */
 static void print_domains(const struct cluster_status *status,
                           const char *what,
@@ -436,8 +431,9 @@ static void print_shards(const struct cluster_status *status,
 
 void status_print(const struct cluster_status *status, bool verbose, FILE *file)
 {
-    const struct space_status space = status_space_get(status);
     bool is_brief = !verbose && status_nodes_are_many(status->map);
+    struct arena arena = { 0 };
+    struct findings findings = { .status = status, .arena = &arena };
 
     if (is_forming(status)) {
         print_forming(status, file);
@@ -445,12 +441,11 @@ void status_print(const struct cluster_status *status, bool verbose, FILE *file)
         return;
     }
     print_health(status, file);
-    status_space_print(&space, accounts_advise(status).text, file);
-    status_space_warn(&space, print_warning, file);
+    status_conditions_find(&findings, verbose);
+    status_conditions_print(&findings, !is_brief, file);
+    arena_close(&arena);
     mirror_figures_print(status_mirrors(status), file);
     backup_figures_print(status->schedules, file);
-    status_disks_warn_down(status, print_warning, file);
-    status_find_warnings(status, is_brief, print_warning, file);
     print_summary(status, file);
     status_nodes_print(status, is_brief, file);
     print_shards(status, verbose, file);
@@ -532,9 +527,22 @@ static json_t *shard_json(const struct shard_status *shard)
     return object;
 }
 
-static void append_warning(const char *warning, void *array)
+static void put_conditions(const struct cluster_status *status, json_t **object)
 {
-    json_append(array, json_text(warning));
+    struct arena arena = { 0 };
+    struct findings findings = { .status = status, .arena = &arena };
+    json_t *warnings = json_array();
+
+    status_conditions_find(&findings, true);
+    for (const struct finding *finding = findings.first; finding != NULL;
+         finding = finding->next) {
+        if (finding_is_warning(finding)) {
+            json_append(&warnings, json_text(finding_text(finding, &arena)));
+        }
+    }
+    json_put(object, "warnings", warnings);
+    json_put(object, "conditions", status_conditions_json(&findings));
+    arena_close(&arena);
 }
 
 void status_print_json(const struct cluster_status *status, FILE *file)
@@ -545,7 +553,6 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     json_t *object = json_object();
     json_t *policy = json_object();
     json_t *nodes = json_array();
-    json_t *warnings = json_array();
     json_t *shards = json_array();
 
     json_put(&policy, "k", json_uint(map->policy.k));
@@ -555,8 +562,6 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     for (size_t i = 0; i < map->n_nodes; i++) {
         json_append(&nodes, node_json(status, i));
     }
-    status_space_warn(&space, append_warning, &warnings);
-    status_find_warnings(status, false, append_warning, &warnings);
     for (size_t i = 0; i < status->n_shards; i++) {
         json_append(&shards, shard_json(&status->shards[i]));
     }
@@ -577,7 +582,7 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     status_slow_put(status, &object);
     mirror_figures_put(status_mirrors(status), &object);
     backup_figures_put(status->schedules, &object);
-    json_put(&object, "warnings", warnings);
+    put_conditions(status, &object);
     json_put(&object, "shards", shards);
     json_put(&object, "slots_to_move",
              json_uint(cluster_slots_count_pending(map)));

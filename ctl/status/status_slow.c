@@ -1,46 +1,8 @@
 #include "ctl/status/status_slow.h"
 
-#include <inttypes.h>
-
 #include "cli/output/json.h"
 #include "common/rpc_address.h"
 #include "ctl/status/status_disks.h"
-
-static struct errmsg describe(const struct node_status *node,
-                              const Gabion__SlowPart *part)
-{
-    char host[RPC_TARGET_SIZE_MAX];
-    struct errmsg text;
-
-    rpc_address_host(node->address, host);
-    if (part->is_link) {
-        errmsg_set(&text,
-                   "node %" PRIu32 " on %s has a slow network link: check its "
-                   "speed, the cable and the switch port",
-                   node->id, host);
-    } else {
-        errmsg_set(&text,
-                   "node %" PRIu32 " on %s has a %s disk%s%s: check it with "
-                   "smartctl and dmesg, or replace it",
-                   node->id, host, node->up ? "slow" : "slow or hung",
-                   part->path.len > 0 ? " at " : "",
-                   status_disks_path(part->path).text);
-    }
-    return text;
-}
-
-void status_slow_warn(const struct cluster_status *status,
-                      status_warning_cb *report,
-                      void *context)
-{
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        const Gabion__SlowPart *part = status_slow_part(status, i);
-
-        if (part != NULL) {
-            report(describe(&status->nodes[i], part).text, context);
-        }
-    }
-}
 
 static json_t *part_json(const struct node_status *node,
                          const Gabion__SlowPart *part)

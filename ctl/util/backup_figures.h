@@ -9,8 +9,3 @@
 void backup_figures_print(const Gabion__ListSnapshotsReply *list, FILE *file);
 void backup_figures_put(const Gabion__ListSnapshotsReply *list,
                         json_t **object);
-
-/* Report each backup and verification that has failed or is late. */
-void backup_figures_warn(const Gabion__ListSnapshotsReply *list,
-                         void (*warn)(const char *warning, void *context),
-                         void *context);

@@ -29,57 +29,140 @@ groups:
         annotations:
           summary: It is not known which failures the cluster survives
           description: See "gabion status", and check that Prometheus scrapes all nodes.
-      - alert: GabionDurabilityLow
-        expr: max by (cluster) (gabion_cluster_durability_nines) < max by (cluster) (gabion_cluster_min_nines)
-        for: 1h
-        labels: {severity: warning}
-        annotations:
-          summary: "Some data has only {{ $value | humanize }} nines, fewer than min_nines"
-          description: See "gabion durability".
 
-  - name: gabion-classes
+  # The nodes evaluate the conditions of "gabion status", and supply their severity, text and advice.
+  - name: gabion-conditions
     rules:
-      - alert: GabionClassSpilling
-        expr: max by (cluster, class) (gabion_class_spilling) == 1
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "New data for the class {{ $labels.class }} goes to the cold tier"
-          description: Its disks are full or down. See "gabion status".
-      - alert: GabionClassNearlyFull
-        expr: max by (cluster, class) (gabion_class_available_bytes / gabion_class_total_bytes) < 0.1
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "The class {{ $labels.class }} has {{ $value | humanizePercentage }} of its space free"
-          description: Delete files, or add disks of this class. See "gabion df".
-      - alert: GabionClassAtRisk
+      # A node that is cut off reports false conditions, but rules none out.
+      - record: cluster:gabion_cluster_condition:holds
         expr: >-
-          max by (cluster, class) (gabion_class_losable_nodes{class!="unknown"}) == 0
-          and min by (cluster, class) (gabion_class_nodes_down) > 0
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "No further node of the class {{ $labels.class }} may fail"
-          description: Bring its nodes back, or replace their disks. See "gabion status".
-
-  - name: gabion-data
-    rules:
+          max by (cluster, condition, severity, text, advice) (gabion_cluster_condition) == 1
+          unless on (cluster, condition) gabion_cluster_condition == 0
       - alert: GabionObjectsLost
-        expr: sum by (cluster) (gabion_shard_lost_objects) > 0
+        expr: cluster:gabion_cluster_condition:holds{condition="objects_lost"}
         for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $value }} objects have lost too many blocks to be read"
-          description: >-
-            Bring back any node that still has its disk. "gabion fsck" lists the affected files.
+        annotations: &from_the_condition
+          summary: "{{ $labels.text }}"
+          description: "{{ $labels.advice }}. The command gabion status has the details."
       - alert: GabionObjectsEndangered
-        expr: sum by (cluster) (gabion_shard_endangered_objects - gabion_shard_lost_objects) > 0
+        expr: cluster:gabion_cluster_condition:holds{condition="objects_endangered"}
         for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $value }} objects cannot lose another block"
-          description: Bring the missing nodes back, and stop no other node. See "gabion status".
+        annotations: *from_the_condition
+      - alert: GabionMassDeletionAlarm
+        expr: cluster:gabion_cluster_condition:holds{condition="mass_deletion"}
+        annotations: *from_the_condition
+      - alert: GabionShardWithoutLeader
+        expr: cluster:gabion_cluster_condition:holds{condition="no_leader"}
+        for: 1m
+        annotations: *from_the_condition
+      - alert: GabionDurabilityLow
+        expr: cluster:gabion_cluster_condition:holds{condition="durability_low"}
+        for: 1h
+        annotations: *from_the_condition
+      - alert: GabionClassSpilling
+        expr: cluster:gabion_cluster_condition:holds{condition="class_spilling"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionClassNearlyFull
+        expr: cluster:gabion_cluster_condition:holds{condition="class_nearly_full"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionClassAtRisk
+        expr: cluster:gabion_cluster_condition:holds{condition="class_at_risk"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionDiskFull
+        expr: cluster:gabion_cluster_condition:holds{condition="disk_full"}
+        for: 1m
+        annotations: *from_the_condition
+      - alert: GabionDiskNearlyFull
+        expr: cluster:gabion_cluster_condition:holds{condition="disk_nearly_full"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionMetadataDiskFull
+        expr: cluster:gabion_cluster_condition:holds{condition="metadata_disk_full"}
+        for: 1m
+        annotations: *from_the_condition
+      - alert: GabionMetadataDiskNearlyFull
+        expr: cluster:gabion_cluster_condition:holds{condition="metadata_disk_nearly_full"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionSpaceKept
+        expr: cluster:gabion_cluster_condition:holds{condition="space_kept"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionDiskFailing
+        expr: cluster:gabion_cluster_condition:holds{condition="disk_failing"}
+        annotations: *from_the_condition
+      - alert: GabionNodeSlow
+        expr: cluster:gabion_cluster_condition:holds{condition=~"slow_disk|slow_link"}
+        for: 3m
+        annotations: *from_the_condition
+      - alert: GabionNoAgreedTime
+        expr: cluster:gabion_cluster_condition:holds{condition="no_agreed_time"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionSnapshotScheduleMissed
+        expr: cluster:gabion_cluster_condition:holds{condition="schedule_missed"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionMirrorLate
+        expr: cluster:gabion_cluster_condition:holds{condition="mirror_late"}
+        for: 5m
+        annotations: *from_the_condition
+      - alert: GabionBackupLate
+        expr: cluster:gabion_cluster_condition:holds{condition="backup_late"}
+        for: 5m
+        annotations: *from_the_condition
+      - alert: GabionBackupUnverified
+        expr: cluster:gabion_cluster_condition:holds{condition="backup_unverified"}
+        for: 5m
+        annotations: *from_the_condition
+      - alert: GabionBackupFailed
+        expr: cluster:gabion_cluster_condition:holds{condition="backup_failed"}
+        for: 5m
+        annotations: *from_the_condition
+      - alert: GabionQuotaBytesNearlyUsed
+        expr: cluster:gabion_cluster_condition:holds{condition="quota_bytes"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionQuotaFilesNearlyUsed
+        expr: cluster:gabion_cluster_condition:holds{condition="quota_files"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionCallerCertificateExpiring
+        expr: cluster:gabion_cluster_condition:holds{condition="caller_expiring"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionAuthorityExpiring
+        expr: cluster:gabion_cluster_condition:holds{condition="authority_expiring"}
+        annotations: *from_the_condition
+      - alert: GabionLinkFaulty
+        expr: cluster:gabion_cluster_condition:holds{condition="link_faulty"}
+        for: 3m
+        annotations: *from_the_condition
+      - alert: GabionClockSkew
+        expr: cluster:gabion_cluster_condition:holds{condition="clock_skew"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionCertificateExpiring
+        expr: cluster:gabion_cluster_condition:holds{condition="certificate_expiring"}
+        for: 10m
+        annotations: *from_the_condition
+      - alert: GabionCertificateRenewalFailing
+        expr: cluster:gabion_cluster_condition:holds{condition="renewal_failing"}
+        for: 1h
+        annotations: *from_the_condition
+      - alert: GabionOtherCondition
+        expr: >-
+          cluster:gabion_cluster_condition:holds{severity=~"critical|warning"}
+          unless on (cluster, condition) ALERTS{alertname!="GabionOtherCondition"}
+        for: 15m
+        annotations: *from_the_condition
+
+  # These need a history, or concern a single target.
+  - name: gabion-nodes
+    rules:
       - alert: GabionRepairStalled
         expr: >-
           sum by (cluster) (gabion_shard_repair_objects - gabion_shard_lost_objects) > 0
@@ -96,31 +179,12 @@ groups:
         annotations:
           summary: New data is stored with reduced redundancy
           description: A node is down, full or unreachable from a client. See "gabion status".
-      - alert: GabionMassDeletionAlarm
-        expr: gabion_orphan_blocks_held > 0
-        labels: {severity: critical}
-        annotations:
-          summary: "The metadata has no record of {{ $value }} blocks on {{ $labels.instance }}"
-          description: Metadata may be lost. The blocks are kept. See "gabion scrub --help".
-
-  - name: gabion-metadata
-    rules:
-      - alert: GabionShardWithoutLeader
-        expr: count by (cluster) (max by (cluster, shard) (gabion_raft_leader) == 0)
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $value }} metadata shards have no leader, so their files are unavailable"
-          description: Bring the missing nodes back, and check the network between the nodes.
       - alert: GabionFrequentElections
         expr: max by (cluster) (changes(gabion_raft_term[30m])) > 10
         labels: {severity: warning}
         annotations:
           summary: A metadata shard keeps changing its leader
           description: Look for a node with a slow disk, too little CPU or an unreliable network.
-
-  - name: gabion-nodes
-    rules:
       - alert: GabionTargetDown
         expr: up{job=~"gabion.*"} == 0
         for: 2m
@@ -128,34 +192,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} ({{ $labels.job }}) does not reply"
           description: Check its host, read its log and start it. See "gabion status".
-      - alert: GabionLinkFaulty
-        expr: max_over_time(gabion_link_fault[1m]) > 0
-        for: 3m
-        labels: {severity: warning}
-        annotations:
-          summary: "The link from {{ $labels.instance }} to node {{ $labels.peer }} is faulty: {{ $labels.fault }}"
-          description: Check firewalls, cables and the MTU. "gabion status" names the likely cause.
-      - alert: GabionNodeSlow
-        expr: max without (instance) (max_over_time(gabion_node_slow[1m])) > 0
-        for: 3m
-        labels: {severity: warning}
-        annotations:
-          summary: "Node {{ $labels.peer }} on {{ $labels.host }} has a slow {{ $labels.part }} {{ $labels.path }}"
-          description: Check the disk with smartctl, or the speed of the link. See "gabion status".
-      - alert: GabionDiskFull
-        expr: gabion_space_full == 1 or gabion_space_available_bytes == 0
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} accepts no more blocks"
-          description: Delete files, or add disks.
-      - alert: GabionDiskNearlyFull
-        expr: gabion_space_available_bytes / gabion_space_total_bytes > 0 < 0.1
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk free"
-          description: Delete files, or add disks.
       - alert: GabionDiskFillingUp
         expr: >-
           predict_linear(gabion_space_available_bytes[1d], 7 * 86400) < 0
@@ -165,23 +201,6 @@ groups:
         annotations:
           summary: "At the current rate, {{ $labels.instance }} is full within a week"
           description: Delete files, or add disks.
-      - alert: GabionMetadataDiskFull
-        expr: gabion_metadata_space_full == 1
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} accepts no more metadata"
-          description: Free some space on its metadata disk. See "gabion status".
-      - alert: GabionMetadataDiskNearlyFull
-        # GabionDiskNearlyFull covers a disk that also holds the blocks.
-        expr: >-
-          gabion_metadata_space_available_bytes / gabion_metadata_space_total_bytes > 0 < 0.1
-          unless gabion_space_available_bytes / gabion_space_total_bytes < 0.1
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its metadata disk free"
-          description: Free some space on that disk, or add nodes.
       - alert: GabionDiskSlow
         expr: >-
           histogram_quantile(0.9, rate(gabion_block_sync_seconds_bucket[10m])) > 1
@@ -191,12 +210,6 @@ groups:
         annotations:
           summary: "A tenth of the syncs on {{ $labels.instance }} take more than a second"
           description: The disk is overloaded or failing. Read the kernel's log on its host.
-      - alert: GabionDiskFailing
-        expr: gabion_disk_failing == 1
-        labels: {severity: warning}
-        annotations:
-          summary: "Errors accumulate on the disk of {{ $labels.instance }}"
-          description: Replace the disk. "gabion status" gives its host and path.
       - alert: GabionDamagedBlocks
         expr: increase(gabion_scrub_damaged_blocks_total[1d]) > 0
         labels: {severity: warning}
@@ -259,93 +272,27 @@ groups:
           summary: "S3 events wait for the webhook {{ $labels.webhook }}"
           description: Check the receiver, and read the gateways' logs. The queue grows meanwhile.
 
-  - name: gabion-clocks
+  # For mounts and gateways. The same faults of nodes are conditions.
+  - name: gabion-client-hosts
     rules:
+      - alert: GabionLinkFaulty
+        expr: max_over_time(gabion_link_fault[1m]) > 0 unless on (instance) gabion_node_info
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "The link from {{ $labels.instance }} to node {{ $labels.peer }} is faulty: {{ $labels.fault }}"
+          description: Check firewalls, cables and the MTU. "gabion status" names the likely cause.
       - alert: GabionClockSkew
-        expr: abs(gabion_clock_offset_seconds) > 2
+        expr: abs(gabion_clock_offset_seconds) > 2 unless on (instance) gabion_node_info
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
           description: Check NTP on that machine.
-      - alert: GabionNoAgreedTime
-        expr: max by (cluster) (gabion_clock_agreed) == 0
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: No majority of the hosts agree on the time
-          description: Nothing expires and no certificate is renewed. See "gabion status".
-
-  - name: gabion-usage
-    rules:
-      - alert: GabionSnapshotScheduleMissed
-        expr: max by (cluster) (gabion_snapshot_schedules_missed) > 0
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: A schedule has missed its latest snapshot
-          description: See "gabion status" for the directory and the cause.
-      - alert: GabionMirrorLate
-        expr: max by (cluster) (gabion_mirrors_late) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: The recovery point of a mirror is too old
-          description: See "gabion mirror status" for the directory and the cause.
-      - alert: GabionBackupLate
-        expr: max by (cluster, backup) (gabion_backup_late{command="send"}) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: A directory has no recent backup
-          description: See "gabion status" for the directory, the location and the cause.
-      - alert: GabionBackupUnverified
-        expr: max by (cluster, backup) (gabion_backup_late{command="verify"}) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: The backups of a directory have not been verified for too long
-          description: See "gabion status" for the directory, the location and the cause.
-      - alert: GabionBackupFailed
-        expr: max by (cluster, backup) (gabion_backup_failed) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: The last backup of a directory, or its verification, has failed
-          description: See "gabion status" for the directory, the location and the cause.
-      - alert: GabionSpaceKept
-        expr: >-
-          sum by (cluster) (gabion_shard_snapshot_bytes + gabion_shard_trash_bytes)
-          > sum by (cluster) (gabion_space_available_bytes)
-          and sum by (cluster) (gabion_space_available_bytes) / sum by (cluster) (gabion_space_total_bytes) < 0.2
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "Space is low, and snapshots and the trash keep {{ $value | humanize1024 }}B"
-          description: See "gabion snapshot list" and "gabion trash list".
-      - alert: GabionQuotaBytesNearlyUsed
-        expr: max by (cluster, kind, id) (gabion_quota_used_bytes / gabion_quota_limit_bytes) >= 0.9
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: >-
-            The {{ $labels.kind }} {{ $labels.id }} uses {{ $value | humanizePercentage }}
-            of its quota of bytes
-          description: Find it with "gabion quota list". Delete files, or raise the limit with "gabion quota set".
-      - alert: GabionQuotaFilesNearlyUsed
-        expr: max by (cluster, kind, id) (gabion_quota_used_files / gabion_quota_limit_files) >= 0.9
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: >-
-            The {{ $labels.kind }} {{ $labels.id }} uses {{ $value | humanizePercentage }}
-            of its quota of files
-          description: Find it with "gabion quota list". Delete files, or raise the limit with "gabion quota set".
-
-  - name: gabion-certificates
-    rules:
       - alert: GabionCertificateExpiring
-        expr: gabion_certificate_expiry_timestamp_seconds{certificate!="authority"} - time() < 30 * 86400
+        expr: >-
+          gabion_certificate_expiry_timestamp_seconds{certificate!="authority"} - time() < 30 * 86400
+          unless on (instance) gabion_node_info
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -353,25 +300,8 @@ groups:
             The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in
             {{ $value | humanizeDuration }}
           description: Replace it. See "gabion status".
-      - alert: GabionCallerCertificateExpiring
-        expr: >-
-          max by (cluster, identity) (gabion_caller_certificate_expiry_timestamp_seconds) - time()
-          < 30 * 86400
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "The certificate of {{ $labels.identity }} expires in {{ $value | humanizeDuration }}"
-          description: Replace it with "gabion identity" or "gabion client renew".
-      - alert: GabionAuthorityExpiring
-        expr: >-
-          min by (cluster) (gabion_certificate_expiry_timestamp_seconds{certificate="authority"}) - time()
-          < 180 * 86400
-        labels: {severity: warning}
-        annotations:
-          summary: "The certificate authority expires in {{ $value | humanizeDuration }}"
-          description: All connections fail from then on. See security.md in the manual.
       - alert: GabionCertificateRenewalFailing
-        expr: gabion_certificate_renewal_failing == 1
+        expr: gabion_certificate_renewal_failing == 1 unless on (instance) gabion_node_info
         for: 1h
         labels: {severity: warning}
         annotations:

@@ -134,6 +134,7 @@ unit_tests = {
   'ctl/fsck/test_find_files.c': [],
   'ctl/fsck/test_fsck.c': [],
   'ctl/fsck/test_object_check.c': ['lib/block_fake.c', 'lib/stored_object.c'],
+  'ctl/status/test_conditions.c': ['lib/status_scene.c'],
   'ctl/status/test_durability.c': ['lib/status_scene.c'],
   'ctl/status/test_health.c': ['lib/status_fixture.c'],
   'ctl/status/test_slot_balance.c': [],
@@ -400,6 +401,7 @@ fake_session = ['session_alive_until', 'session_awaiting', 'session_flush_all',
 
 # Functions of the product that a test looks in on.
 wrapped = {
+  'conditions': ['status_disks_read_reminder'],
   'archive': ['fd_read_all', 'fsync', 'renameat', 'unlinkat'],
   'moved_slots': ['newest_map_await_moves', 'node_change_apply', 'node_change_narrow', 'object_states_query',
     'slot_change_finish_move'],

@@ -9,7 +9,7 @@
 #include "cli/admin/snapshot_options.h"
 #include "cli/admin/volume.h"
 #include "cli/output/json.h"
-#include "cli/output/mirror_hold.h"
+#include "cluster/snapshot/mirror_hold.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "common/feature.h"

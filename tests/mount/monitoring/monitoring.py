@@ -66,7 +66,7 @@ def check_syntax(queries):
 
 def main():
     folder, series = Path(sys.argv[1]), read_series(sys.argv[2])
-    alerts = (folder / "alerts.yml").read_text().split("- alert: ")[1:]
+    alerts = (folder / "alerts.yml").read_text().replace(":holds", "").split("- alert: ")[1:]
     dashboard = json.loads((folder / "grafana.json").read_text())
     targets = [target for panel in dashboard["panels"] for target in panel.get("targets", [])]
     assert alerts and targets

@@ -1,6 +1,7 @@
 #!/bin/bash
 # The alert rules and the Grafana dashboard are valid, and use only series that nodes, mounts and
-# gateways export. Writes without a node are counted as degraded.
+# gateways export. Writes without a node are counted as degraded. The nodes export the conditions
+# that status reports.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 6 2
@@ -63,3 +64,15 @@ cluster stop 6
 dd if=/dev/urandom of="$mnt/degraded" bs=1M count=4 conv=fsync status=none
 [ $(($(degraded_writes) - before)) -ge 4 ] ||
     fail "4 stripes lack a block, but the count went from $before to $(degraded_writes)"
+
+# has_condition NAME SEVERITY: in the status and in the metric
+has_condition() {
+    status_shows "('$1', '$2') in [(c['condition'], c['severity']) for c in s['conditions']]" &&
+        python3 "$helpers/metrics.py" $(seq $((port + 10001)) $((port + 10005))) >"$work/series" &&
+        grep -q "^gabion_cluster_condition{condition=\"$1\",severity=\"$2\".* [1-9]" "$work/series"
+}
+touch "$mnt"/confidential/{1..9}
+gabion quota set /confidential --files 10 >/dev/null
+wait_until 120 has_condition quota_files warning || fail "no full quota: $(gabion status)"
+wait_until 120 has_condition node_down warning || fail "no node is down: $(gabion status)"
+! grep confidential "$work/series" || fail "the metric names the quota's directory"

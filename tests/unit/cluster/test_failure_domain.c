@@ -8,12 +8,12 @@
 
 #include <check.h>
 
+#include "cluster/health/bottleneck.h"
 #include "cluster/health/host_tolerance.h"
 #include "cluster/map/failure_domain.h"
 #include "common/feature.h"
 #include "common/mix64.h"
 #include "common/rpc_address.h"
-#include "ctl/status/bottleneck.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"

@@ -9,6 +9,7 @@
 #include <check.h>
 
 #include "cluster/health/node_set.h"
+#include "common/clock.h"
 #include "ctl/dashboard/advice.h"
 #include "ctl/dashboard/events.h"
 #include "tests/run_suite.h"
@@ -58,6 +59,7 @@ static void make_healthy(struct scene *scene, int64_t time_s)
             .id = i + 1, .up = true, .total = GIB, .available = GIB / 2
         };
         scene->nodes[i].state = "up";
+        map->nodes[i].incarnation = 1;
         rpc_address_host(map->nodes[i].address, scene->nodes[i].host);
     }
 }
@@ -66,6 +68,7 @@ static void take_down(uint32_t id, const char *state)
 {
     now.statuses[id - 1].up = false;
     now.nodes[id - 1].state = state;
+    map->nodes[id - 1].is_dead = strcmp(state, "dead") == 0;
     now.sample.n_up--;
     now.sample.status.health = HEALTH_DEGRADED;
     now.sample.status.redundancy = HEALTH_DEGRADED;
@@ -169,35 +172,37 @@ START_TEST(too_few_nodes_stop_writes_and_rebuilding)
     }
     now.sample.status.health = HEALTH_AT_RISK;
     CHECK_ADVICE(3, "critical", "host2", "Too few nodes remain", "host3",
-                 "cannot be written",
-                 "needs 5 nodes for a write, and 4 are up");
+                 "cannot be stored: too few nodes are up");
 }
 END_TEST
 
 START_TEST(the_worst_problem_comes_first)
 {
     take_down(2, "maintenance");
-    map->nodes[1].maintenance_until_ms = (now.sample.time_s + 1200) * 1000;
-    now.nodes[2].n_damaged = 7;
+    map->nodes[1].maintenance_until_ms =
+        (uint64_t)(clock_real_s() + 72000) * 1000;
+    now.statuses[2].reply =
+        &(Gabion__NodeStatsReply){ .n_recent_disk_errors = 4 };
     now.statuses[3].available = GIB / 20;
     now.sample.status.repair.n_lost = 1;
     CHECK_ADVICE(4, "critical", "1 object has lost", "gabion fsck", "warning",
-                 "node 4 has less than 10 % free", "7 damaged blocks on node 3",
-                 "info", "node 2 is down for maintenance", "20 more minutes");
+                 "node 4 has less than 10 % free", "info",
+                 "node 2 is down for maintenance", "1200 more minutes",
+                 "4 damaged blocks have recently been found on node 3");
 }
 END_TEST
 
 START_TEST(a_rebalance_is_no_problem_but_a_repair_is)
 {
-    now.sample.repair.n_objects = 30;
+    now.sample.status.repair.n_objects = 30;
     CHECK_ADVICE(0, "[]");
     now.sample.status.repair.margin = 1;
     CHECK_ADVICE(1, "warning", "30 objects", "is rebuilding");
     now.sample.status.repair.n_endangered = 1;
     now.sample.status.repair.n_nodes_needed = 1;
     take_down(1, "dead");
-    CHECK_ADVICE(2, "critical", "waits for the missing nodes", "node 1 is dead",
-                 "until the cluster has 1 more node");
+    CHECK_ADVICE(2, "critical", "waits for the missing nodes",
+                 "node 1 on host1 is down", "systemctl start");
 }
 END_TEST
 
@@ -226,14 +231,14 @@ START_TEST(other_programs_files_matter_only_when_little_is_left)
 }
 END_TEST
 
-START_TEST(full_disks_are_critical_once_the_spares_are_too_few)
+START_TEST(writes_fail_once_the_spares_are_too_few)
 {
     now.statuses[0].available = now.statuses[1].available = 4096;
-    CHECK_ADVICE(1, "warning", "nodes 1 and 2 are full", "gabion disk add");
+    CHECK_ADVICE(1, "disk_full", "nodes 1 and 2 are full", "gabion disk add");
     for (size_t i = 0; i < 8; i++) {
         now.statuses[i].available = 0;
     }
-    CHECK_ADVICE(2, "critical", "\"writes fail for lack of space", "are full");
+    CHECK_ADVICE(2, "critical", "\"file data cannot be stored", "are full");
 }
 END_TEST
 
@@ -408,7 +413,7 @@ int main(void)
     tcase_add_test(tc, a_rebalance_is_no_problem_but_a_repair_is);
     tcase_add_test(tc, fast_growth_is_reported_before_the_cluster_is_full);
     tcase_add_test(tc, other_programs_files_matter_only_when_little_is_left);
-    tcase_add_test(tc, full_disks_are_critical_once_the_spares_are_too_few);
+    tcase_add_test(tc, writes_fail_once_the_spares_are_too_few);
     tcase_add_test(tc, a_long_list_of_nodes_is_cut);
     tcase_add_test(tc, progress_is_estimated_until_a_batch_ends);
     tcase_add_test(tc, a_waiting_repair_shows_no_progress);

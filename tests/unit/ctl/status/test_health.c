@@ -6,8 +6,8 @@
 
 #include <check.h>
 
-#include "cli/output/mirror_hold.h"
 #include "cluster/health/host_tolerance.h"
+#include "cluster/snapshot/mirror_hold.h"
 #include "common/object/policy.h"
 #include "ctl/status/repair_wait.h"
 #include "tests/lib/status_fixture.h"

@@ -2,6 +2,7 @@
 
 #include <check.h>
 
+#include "cluster/conditions/finders.h"
 #include "cluster/map/legacy_map.h"
 #include "common/mix64.h"
 #include "ctl/status/slot_balance.h"
@@ -143,12 +144,6 @@ START_TEST(a_huge_slot_leaves_the_other_shards_even)
 }
 END_TEST
 
-/* status_warning_cb */
-static void keep_warning(const char *warning, void *context)
-{
-    errmsg_set(context, "%s", warning);
-}
-
 START_TEST(only_a_far_larger_shard_is_reported)
 {
     static struct cluster_map map;
@@ -156,21 +151,25 @@ START_TEST(only_a_far_larger_shard_is_reported)
     const struct cluster_status status = { .map = &map,
                                            .shards = shards,
                                            .n_shards = 4 };
-    struct errmsg warning = { "" };
+    struct arena arena = { 0 };
+    struct findings findings = { .status = &status,
+                                 .arena = &arena,
+                                 .n_max = 1 };
 
     for (uint32_t i = 0; i < 4; i++) {
         shards[i].id = i;
         shards[i].leader = &shards[i].replicas[0];
     }
     shards[2].replicas[0].n_inodes = 200000;
-    slot_balance_warn(&status, keep_warning, &warning);
-    ck_assert_str_eq(warning.text, "");
+    find_balance(&findings);
+    ck_assert_ptr_null(findings.first);
     shards[2].replicas[0].n_inodes = 400000;
-    slot_balance_warn(&status, keep_warning, &warning);
+    find_balance(&findings);
     ck_assert_str_eq(
-        warning.text,
+        finding_text(findings.first, &arena),
         "the metadata is unbalanced: shard 2 has 400000 inodes, and "
         "the mean is 100000: run gabion shards rebalance");
+    arena_close(&arena);
 }
 END_TEST
 

@@ -3,6 +3,7 @@
 
 #include <check.h>
 
+#include "cluster/conditions/finders.h"
 #include "cluster/map/link_faults.h"
 #include "common/rpc/path/path_fault.h"
 #include "ctl/status/status_links.h"
@@ -51,12 +52,25 @@ static const struct {
       "" },
 };
 
-static void append(const char *warning, void *context)
+/* The texts of the findings, each followed by a semicolon. */
+static struct errmsg find(finder_fn *finder,
+                          const struct cluster_status *status)
 {
-    struct errmsg *text = context;
-    const struct errmsg before = *text;
+    struct arena arena = { 0 };
+    struct findings findings = { .status = status,
+                                 .arena = &arena,
+                                 .n_max = SIZE_MAX };
+    struct errmsg text = { "" };
 
-    errmsg_set(text, "%s%s;", before.text, warning);
+    finder(&findings);
+    for (const struct finding *finding = findings.first; finding != NULL;
+         finding = finding->next) {
+        const struct errmsg before = text;
+
+        errmsg_set(&text, "%s%s;", before.text, finding_text(finding, &arena));
+    }
+    arena_close(&arena);
+    return text;
 }
 
 START_TEST(faults_are_grouped_by_their_likely_cause)
@@ -90,7 +104,7 @@ START_TEST(faults_are_grouped_by_their_likely_cause)
                                       .n_link_fault = faults[i + 1].n };
         nodes[i].reply = &replies[i];
     }
-    status_links_warn(&status, append, &warnings);
+    warnings = find(find_links, &status);
     ck_assert_str_eq(warnings.text, cases[_i].warnings);
     ck_assert_uint_eq(status_links_count(&status), cases[_i].n_links);
     free(places);
@@ -107,11 +121,11 @@ START_TEST(a_neighbour_names_a_slow_disk_only_while_its_node_is_down)
                                    { .id = 2, .up = true, .address = "b:1" } };
     struct cluster_map map = { .n_nodes = 2 };
     const struct cluster_status status = { .map = &map, .nodes = nodes };
-    struct errmsg warnings = { "" };
+    struct errmsg warnings = find(find_slow, &status);
 
-    status_slow_warn(&status, append, &warnings);
+    ck_assert_str_eq(warnings.text, "");
     nodes[1].up = false;
-    status_slow_warn(&status, append, &warnings);
+    warnings = find(find_slow, &status);
     ck_assert_str_eq(warnings.text,
                      "node 2 on b has a slow or hung disk at /srv/?2: check it "
                      "with smartctl and dmesg, or replace it;");

@@ -1,4 +1,4 @@
-#include "cli/output/mirror_hold.h"
+#include "cluster/snapshot/mirror_hold.h"
 
 #include <ctype.h>
 #include <string.h>

@@ -1,8 +1,8 @@
-#include "ctl/status/bottleneck.h"
+#include "cluster/health/bottleneck.h"
 
 #include <inttypes.h>
 
-#include "cli/output/size_text.h"
+#include "common/text/size_text.h"
 
 bool bottleneck_describe(const struct cluster_space *space,
                          const struct cluster_map *map,

@@ -1,4 +1,4 @@
-#include "cli/output/size_text.h"
+#include "common/text/size_text.h"
 
 #include <stddef.h>
 #include <stdio.h>
