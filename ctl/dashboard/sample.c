@@ -265,6 +265,7 @@ static int fill(struct sampler *sampler,
     describe_nodes(sample, before);
     follow_repair(sample, before);
     sample->use = space_use_query(sampler->rpc, &sample->status);
+    sample->status.quotas = sample->use.figures;
     readings_take(sampler->rpc, &sampler->cache, before, sample);
     return query_scrub(sampler->rpc, sample);
 }
