@@ -306,7 +306,7 @@ def check_narrow(page):
     for node in "56":
         cluster("kill", node)
     write_file("narrow", 8 << 20)
-    page.wait_for("#advice", "narrower code")
+    page.wait_for("#advice", "narrower code.* Writes go on")
     wait_until(lambda: "narrow: 8.00 MiB" in status_text())
     page.wait_for("#work", r"Conversion 8\.00 MiB to convert .* once enough nodes are up")
     page.wait_for("#advice", r"8\.00 MiB .*conver")
