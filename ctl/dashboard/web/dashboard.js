@@ -112,7 +112,7 @@ function adviceItem({ severity, problem, action, commands }) {
     sign(severity),
     element("div", "",
       element("h3", "", capitalized(problem)),
-      action !== "" && element("p", "", capitalized(action))),
+      action !== "" && element("p", "", capitalized(action).replace(/\.?$/, "."))),
     element("dl", "", commands.flatMap(({ command, purpose }) => [
       element("dt", "", element("code", "", command)),
       element("dd", "", purpose),
