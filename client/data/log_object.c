@@ -337,14 +337,13 @@ bool log_object_is_short(struct log_object *object,
 
 /* ------------------------------------------------------ committing, reading */
 
-/* The location of the blocks. A concurrent sync may change it. */
+/* The location of the blocks. A concurrent sync may move a missing block to a
+ * spare, so the layout is read last. */
 static void describe(const struct object_writer *writer,
                      struct object_info *info)
 {
-    uint64_t layout = object_writer_layout(writer);
-
     info->missing = object_writer_missing(writer);
-    info->layout = info->missing == 0 ? layout : 0;
+    info->layout = object_writer_layout(writer);
 }
 
 /* Release the memory of the stripes that are durable. sync_lock is held. */
