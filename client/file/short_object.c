@@ -131,8 +131,7 @@ static int store_in(const struct short_object *object,
         rc = object_writer_sync(writer);
     }
     ret_info->missing = object_writer_missing(writer);
-    ret_info->layout =
-        ret_info->missing == 0 ? object_writer_layout(writer) : 0;
+    ret_info->layout = object_writer_layout(writer);
     object_writer_free(writer);
     return log_env_report(env, rc);
 }

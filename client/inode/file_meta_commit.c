@@ -81,7 +81,8 @@ static Gabion__ObjectInfo *encode_object(struct space *space,
     to->m = from->m;
     to->unit = from->unit;
     to->missing = from->missing;
-    to->layout = from->layout;
+    to->layout = from->missing == 0 ? from->layout : 0;
+    to->partial_layout = from->missing != 0 ? from->layout : 0;
     to->is_narrow = from->is_narrow;
     return to;
 }

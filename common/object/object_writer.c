@@ -130,10 +130,9 @@ uint32_t object_writer_missing(const struct object_writer *writer)
 
 uint64_t object_writer_layout(const struct object_writer *writer)
 {
-    return object_writer_missing(writer) == 0 &&
-                   !__atomic_load_n(&writer->has_misplaced, __ATOMIC_RELAXED)
-               ? writer->place.layout
-               : 0;
+    return __atomic_load_n(&writer->has_misplaced, __ATOMIC_RELAXED)
+               ? 0
+               : writer->place.layout;
 }
 
 int object_writer_error(int rc)

@@ -229,7 +229,7 @@ uint32_t object_writer_unit(const struct object_writer *writer);
 /* Bit i set: block i of at least one stripe is not stored. */
 uint32_t object_writer_missing(const struct object_writer *writer);
 
-/* Return the layout that the object was begun with if every block is stored on
+/* Return the layout that the object was begun with if every stored block is on
  * its assigned node, otherwise 0. */
 uint64_t object_writer_layout(const struct object_writer *writer);
 

@@ -141,8 +141,7 @@ static uint32_t find_object(struct file_fake *fake, const struct object_id *id)
 /* Only narrow objects have spares. Otherwise what is not missing is at home. */
 static bool is_layout_right(const struct object_info *info)
 {
-    return info->layout == (info->missing == 0 ? LAYOUT : 0) ||
-           (info->is_narrow && info->layout == 0);
+    return info->layout == LAYOUT || (info->is_narrow && info->layout == 0);
 }
 
 /* Call before a mount changes the inode. */
@@ -646,7 +645,7 @@ static int pack_extent(struct file_meta *meta,
     rc = rc != 0 ? rc : object_writer_sync(writer);
     if (rc == 0) {
         info.missing = object_writer_missing(writer);
-        info.layout = info.missing == 0 ? LAYOUT : 0;
+        info.layout = LAYOUT;
         unref_object(fake, 0, extent->length);
         extent->object = commit_object(fake, &info, shard);
         fake->objects[extent->object].live = extent->length;

@@ -287,6 +287,7 @@ unit_tests = {
   'storaged/meta/jobs/test_busy_files.c': [],
   'storaged/meta/jobs/test_meta_garbage.c': ['lib/service_fixture.c'],
   'storaged/meta/jobs/test_coding_search.c': ['lib/service_fixture.c'],
+  'storaged/meta/jobs/test_heal_margins.c': ['lib/meta_fixture.c', 'lib/status_scene.c'],
   'storaged/meta/jobs/test_meta_healer.c': ['lib/service_fixture.c'],
   'storaged/meta/jobs/test_meta_rewriter.c': ['lib/block_fake.c', 'lib/service_fixture.c'],
   'storaged/meta/jobs/test_move_admission.c': [],

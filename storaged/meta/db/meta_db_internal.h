@@ -425,6 +425,8 @@ struct meta_db {
     uint64_t last_checkpointed; /* n_begun at the end of the last checkpoint */
     atomic_uint n_pins;         /* long read transactions: see meta_db_pin() */
 
+    _Atomic uint64_t misplaced_below; /* see meta_read_misplaced_below() */
+
     struct recent_objects recent; /* has its own lock */
     struct name_log names;        /* has its own lock */
 

@@ -146,6 +146,9 @@ static int insert(struct meta_db *db, const struct meta_object_change *change)
     if (rc == 0 && may_need_repair(db, info)) {
         rc = meta_object_mark(db, &change->id, count_lacking(db, info), false);
     }
+    if (missing != 0 && info->partial_layout != db->counters.layout) {
+        db->misplaced_below = db->counters.next_mark;
+    }
     return rc;
 }
 

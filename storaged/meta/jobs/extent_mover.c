@@ -174,7 +174,8 @@ static int commit(const struct extent_mover *mover,
     object.m = info->m;
     object.unit = info->unit;
     object.missing = info->missing;
-    object.layout = info->layout;
+    object.layout = info->missing == 0 ? info->layout : 0;
+    object.partial_layout = info->missing != 0 ? info->layout : 0;
     object.is_narrow = info->is_narrow;
     body.object = &object;
     body.n_old = moves->n_old;

@@ -183,7 +183,6 @@ void heal_margins_amend(struct heal_margins *margins,
 struct report {
     const struct placement *placement; /* borrowed */
     Gabion__ShardStatsReply *reply;    /* borrowed */
-    bool has_survey;
     size_t n_objects;
 };
 
@@ -250,7 +249,6 @@ static int report_object(void *context, const struct meta_stored_object *object)
     group.margin = object->margin;
     group.lacking = skipped;
     group.n_lacking = list_skipped(report->placement, object, skipped);
-    group.may_be_misplaced = !report->has_survey;
     for (size_t i = 0; i < reply->n_margin_group; i++) {
         Gabion__MarginGroup *known = reply->margin_group[i];
 
@@ -286,9 +284,13 @@ void heal_margins_report(struct heal_margins *margins,
         return;
     }
     reply->salvages = survey.salvages;
-    report.has_survey = survey.is_complete;
     rc = meta_read_marked_since(reader, survey.next_mark, report_object,
                                 &report);
+    for (size_t i = 0; i < reply->n_margin_group; i++) {
+        reply->margin_group[i]->may_be_misplaced =
+            !survey.is_complete ||
+            meta_read_misplaced_below(reader) > survey.next_mark;
+    }
     if (rc == 0 && survey.margin != INT32_MAX) {
         group.margin = survey.margin;
         group.holder = survey.holders;

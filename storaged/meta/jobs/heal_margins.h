@@ -8,7 +8,8 @@
  *   counts only the blocks that were found, and the group lists their holders.
  * - Those marked since, by the assigned nodes that their writers had to skip.
  *   Until the first round of a layout or a leader has ended, that is all marked
- *   objects, and their blocks may be on any nodes.
+ *   objects, and their blocks may be on any nodes. So they may once a writer
+ *   has committed one under another layout, until the next round has ended.
  *
  * The survey is kept in memory. Thread-safe. */
 #pragma once

@@ -185,6 +185,11 @@ int meta_read_marked_since(struct meta_reader *reader,
     return rc;
 }
 
+uint64_t meta_read_misplaced_below(const struct meta_reader *reader)
+{
+    return reader->db->misplaced_below;
+}
+
 int meta_read_costly_loans(struct meta_reader *reader,
                            const struct meta_loan *after,
                            size_t limit,

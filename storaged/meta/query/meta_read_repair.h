@@ -92,6 +92,10 @@ MUST_CHECK int meta_read_marked_since(struct meta_reader *reader,
                                       meta_stored_object_cb *visit,
                                       void *context);
 
+/* An object that has both missing and misplaced blocks was given a mark below
+ * the result, if it was added since the database was opened. */
+uint64_t meta_read_misplaced_below(const struct meta_reader *reader);
+
 /* Read the shard's target layout (0: none yet) and the pass over all objects
  * that is in progress (0: none). When no pass is in progress, all blocks of
  * unmarked objects are on their assigned nodes. */

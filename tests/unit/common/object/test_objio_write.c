@@ -21,7 +21,7 @@ START_TEST(a_write_with_one_of_six_down_records_the_missing_block)
     put_all(c);
     ck_assert_int_eq(object_writer_sync(c->writer), 0);
     ck_assert_uint_eq(object_writer_missing(c->writer), 1u << 3);
-    ck_assert_uint_eq(object_writer_layout(c->writer), 0);
+    ck_assert_uint_eq(object_writer_layout(c->writer), LAYOUT);
     objio_get_stats(c->objio, &stats);
     ck_assert_uint_eq(stats.writes_degraded, 2);
     expect_readable(c);
