@@ -183,6 +183,28 @@ START_TEST(a_command_that_hangs_is_ended)
 }
 END_TEST
 
+START_TEST(without_sendmail_root_gets_mail_through_mail)
+{
+    static const char script[] = "#!/bin/sh\nread -r line\n"
+                                 "echo \"$1|$2|$3|$line\" >sent\n";
+    const struct notice notice = { .health = "degraded",
+                                   .subject = { "a $b" } };
+    int fd = open("mail", O_WRONLY | O_CREAT | O_CLOEXEC, 0700);
+    struct errmsg msg;
+
+    ck_assert_int_eq(write(fd, script, strlen(script)), strlen(script));
+    ck_assert_int_eq(close(fd), 0);
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): there is one thread */
+    ck_assert_int_eq(setenv("PATH", dir, 1), 0);
+    ck_assert_int_eq(notify_shell_run(notify_find_mailer(), &notice,
+                                      NOTIFY_SHELL_TIMEOUT_MS, &msg),
+                     0);
+    ck_assert_str_eq(read_text("sent"), "-s|a $b|root|a $b\n");
+    ck_assert_int_eq(unlink("mail"), 0);
+    ck_assert_ptr_null(notify_find_mailer());
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("notice_sender");
@@ -200,6 +222,11 @@ int main(void)
     tcase_add_test(tc, a_server_that_keeps_failing_reports_it_once);
     tcase_add_test(tc, the_subject_is_one_line_of_literal_text);
     tcase_add_test(tc, a_command_that_hangs_is_ended);
+    /* The machine's own sendmail would come first, and send real mail. */
+    if (access("/usr/sbin/sendmail", X_OK) != 0 &&
+        access("/usr/lib/sendmail", X_OK) != 0) {
+        tcase_add_test(tc, without_sendmail_root_gets_mail_through_mail);
+    }
     suite_add_tcase(suite, tc);
     return run_suite(suite);
 }
