@@ -46,6 +46,11 @@ void administrator_prepare(void)
 {
     struct rng rng = rng_named("first policy", 0);
 
+    if (choose_flag("admin.zones", 25)) {
+        struct rng own = rng_named("first zones", 0);
+
+        (void)node_commands_set_zones(&own, NULL);
+    }
     if (choose_flag("admin.first_policy", 35)) {
         (void)setting_commands_set_policy(&rng);
     }

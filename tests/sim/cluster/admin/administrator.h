@@ -34,6 +34,16 @@ extern const struct action inspections[];
 /* Whether the cluster may have a node that `sim_cluster` does not list yet. */
 bool node_commands_is_adding(void);
 
+/* Options of `gabion node add`, each after a space. The text is static. */
+const char *node_commands_draw_options(const struct machine *host,
+                                       struct rng *rng);
+
+/* Divide all hosts among a few zones, with one command for each. If `attend` is
+ * not NULL, it waits for them. Returns whether all have succeeded. */
+bool node_commands_set_zones(struct rng *rng,
+                             bool (*attend)(struct process *command,
+                                            struct rng *rng));
+
 void node_commands_finish(void);
 void setting_commands_prepare(void);
 void setting_commands_finish(void);

@@ -1,4 +1,5 @@
 /* Commands that change the nodes: see hosts.md and operations.md. */
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -15,16 +16,28 @@ static bool may_drain[NODES_MAX];
 static bool may_be_in_maintenance[NODES_MAX];
 static struct sim_node *leaving; /* its removal may have been requested */
 
+const char *node_commands_draw_options(const struct machine *host,
+                                       struct rng *rng)
+{
+    static const char *const options[] = { "", " --weight 300", " --zone rack1",
+                                           " --zone rack9 --weight 30" };
+
+    /* A host that has nodes keeps its zone. */
+    return options[rng_below(rng, cluster_nodes_on(host) != 0 ? 2 : 4)];
+}
+
 /* An attempt that has failed may have added the node, so this cannot give up.
  */
 static void add_on(struct machine *host, struct rng *rng)
 {
     int64_t until_ns = now_ns() + actions_left_ns() + SETTLE_NS;
     char *address = cluster_next_address(host);
+    const char *options = node_commands_draw_options(host, rng);
 
     is_adding = true;
     for (;;) {
-        struct process *command = gabion_start("node add %s", address);
+        struct process *command =
+            gabion_start("node add %s%s", address, options);
 
         if (administrator_change(command, rng) ||
             strstr(command->last_error, "already exists") != NULL) {
@@ -131,6 +144,41 @@ static bool weigh(struct rng *rng)
         gabion_start("node weight %u %s", id, PICK(rng, weights)), rng);
 }
 
+bool node_commands_set_zones(struct rng *rng,
+                             bool (*attend)(struct process *command,
+                                            struct rng *rng))
+{
+    unsigned n_zones = 2 + (unsigned)rng_below(rng, 4);
+    unsigned n_in_row = 1 + (unsigned)rng_below(rng, 2);
+    bool is_done = true;
+
+    for (unsigned zone = 0; zone < n_zones; zone++) {
+        char ids[NODES_MAX * sizeof " 16"] = "";
+        struct process *command;
+
+        for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+            const struct sim_node *node = &sim_cluster.nodes[i];
+            unsigned place =
+                sim_cluster.n_hosts > 1 ? node->machine->number : i;
+
+            if (cluster_has(node) && place / n_in_row % n_zones == zone) {
+                (void)sprintf(strchr(ids, '\0'), " %u", node->id);
+            }
+        }
+        if (ids[0] != '\0') {
+            command = gabion_start("node zone%s rack%u", ids, zone + 1);
+            is_done &= attend != NULL ? attend(command, rng)
+                                      : gabion_wait(command, 8 * SECOND) == 0;
+        }
+    }
+    return is_done;
+}
+
+static bool set_zones(struct rng *rng)
+{
+    return node_commands_set_zones(rng, administrator_change);
+}
+
 static bool set_zone(struct rng *rng)
 {
     static const char *const zones[] = { "none", "rack1", "rack2", "3" };
@@ -153,6 +201,7 @@ const struct action node_commands[] = {
     { "admin.node_maintenance", 30, 30, maintain },
     { "admin.node_weight", 50, 60, weigh },
     { "admin.node_zone", 30, 60, set_zone },
+    { "admin.node_zones", 40, 60, set_zones },
     { "admin.spread", 20, 10, spread },
     { 0 },
 };

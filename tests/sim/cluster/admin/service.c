@@ -168,6 +168,14 @@ void service_enable(struct sim_node *node)
     }
 }
 
+void service_renew(struct sim_node *node)
+{
+    assert(!service_is_up(node));
+    service_of(node)->node = NULL;
+    service_of(node)->n_holds = 0;
+    service_enable(node);
+}
+
 void service_hold(const struct sim_node *node)
 {
     service_of(node)->n_holds++;

@@ -13,6 +13,10 @@ void service_enable(struct sim_node *node);
 void service_hold(const struct sim_node *node);
 void service_release(const struct sim_node *node);
 
+/* In a branch, where the earlier supervision stands still: end all holds of a
+ * node that has ended, and start it. */
+void service_renew(struct sim_node *node);
+
 /* Hold the node, send it SIGTERM, and wait for its end. */
 void service_stop(const struct sim_node *node);
 

@@ -12,6 +12,7 @@ sim_sources += files(
   'steady.c',
   'tolerance.c',
   'trial.c',
+  'trial_changes.c',
   'verdict.c',
   'victims.c',
 )

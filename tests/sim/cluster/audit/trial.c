@@ -3,8 +3,9 @@
  * 1. The clients and commands end, and so do the faults of links and disks.
  *    Nodes that are down stay down. Whatever fails later is thus the trial's
  *    own doing, and no writer can outdate a promise.
- * 2. In most trials the administrator begins to move data, slowly. In most,
- *    one node then fails on the word of status, and may be declared dead. In
+ * 2. In most trials the administrator begins up to three changes of the map,
+ *    whose data moves slowly. Between them a node, host or zone may fail on the
+ *    word of status, and be declared dead, removed, restarted or replaced. In
  *    others all nodes get zones, and a zone fails without any promise.
  * 3. A promise is obtained: from the first status that makes one, or from the
  *    success of a command that waits for redundancy or gives up a node.
@@ -21,23 +22,22 @@
 #include "tests/sim/cluster/admin/administrator.h"
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/audit/readout.h"
+#include "tests/sim/cluster/audit/trial_changes.h"
 #include "tests/sim/cluster/audit/verdict.h"
 #include "tests/sim/cluster/audit/victims.h"
-#include "tests/sim/cluster/mount/mount.h"
 #include "tests/sim/cluster/mount/trap.h"
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/os/branch.h"
-
-/* A trial ends without a result if it gets no promise within this time. */
-#define PATIENCE_NS (8 * SECOND)
-#define POLL_NS     (700 * MILLISECOND)
 
 struct trial {
     struct rng rng;
     const struct sim_node *subject; /* borrowed: the node that is changed */
     const char *witness;            /* the command that has promised */
-    struct claim claim;             /* the latest */
-    unsigned failed;                /* by the trial */
+    const char *change;             /* the last one that has begun */
+    unsigned unsupervised; /* their services stand still in the branch */
+    bool has_failed_early;
+    struct claim claim; /* the latest */
+    unsigned failed;    /* by the trial */
 };
 
 static int64_t move_delay_ns;
@@ -117,91 +117,98 @@ static void fail_nodes(struct trial *trial, unsigned nodes)
 
 static bool await_margin(struct trial *trial)
 {
-    int64_t until_ns = now_ns() + PATIENCE_NS;
+    int64_t until_ns = now_ns() + TRIAL_PATIENCE_NS;
 
     while (!claim_fetch(&trial->claim) ||
            trial->claim.n_losable[DOMAIN_NODE] < 1) {
         if (now_ns() > until_ns) {
             return false;
         }
-        thread_sleep(POLL_NS);
+        thread_sleep(TRIAL_POLL_NS);
     }
     return true;
 }
 
-/* Repeat `gabion node VERB ID` until it succeeds. Returns whether it has. */
-static bool insist(const char *verb, const struct sim_node *node)
+/* The widest domain of which one may fail, but sometimes a narrower one. */
+static enum domain draw_domain(struct trial *trial)
 {
-    int64_t until_ns = now_ns() + PATIENCE_NS;
+    enum domain domain = DOMAIN_ZONE;
 
-    while (gabion_run(PATIENCE_NS, "node %s %u", verb, node->id)->status != 0) {
-        if (now_ns() > until_ns) {
-            return false;
-        }
-        thread_sleep(POLL_NS);
+    while (domain != DOMAIN_NODE &&
+           (trial->claim.n_losable[domain] < 1 || rng_one_in(&trial->rng, 2))) {
+        domain--;
     }
-    return true;
+    return domain;
+}
+
+/* hosts.md, "Replace a host": the node starts with empty disks. */
+static void restart(struct trial *trial, struct sim_node *node, bool replaces)
+{
+    trace(TRACE_STEPS, "trial: node %u %s", node->id,
+          replaces ? "is replaced" : "returns");
+    if (!node->machine->is_on) {
+        machine_boot(node->machine);
+    }
+    if (replaces) {
+        cluster_wipe(node);
+    }
+    if ((trial->unsupervised & node_bit(node)) != 0) {
+        service_renew(node);
+    } else {
+        service_release(node);
+    }
+    trial->unsupervised &= ~node_bit(node);
+    trial->failed &= ~node_bit(node);
+}
+
+static void deal_with_failure(struct trial *trial, unsigned nodes)
+{
+    static const char *const names[] = { "remove", "replace", "return" };
+    bool declares_dead = !rng_one_in(&trial->rng, 4);
+    uint64_t kind = rng_below(&trial->rng, 6);
+
+    for (; nodes != 0; nodes &= nodes - 1) {
+        struct sim_node *node = &sim_cluster.nodes[__builtin_ctz(nodes)];
+
+        if (declares_dead && trial_change_insist("dead", node)) {
+            trial->change = "dead";
+        }
+        thread_sleep(rng_scale(&trial->rng, 100 * MILLISECOND, 3 * SECOND));
+        if (kind == 0 && trial_change_insist("remove", node)) {
+            trial->change = names[kind];
+        } else if (kind == 1 || kind == 2) {
+            restart(trial, node, kind == 1);
+            trial->change = names[kind];
+        }
+    }
+    thread_sleep(rng_scale(&trial->rng, 100 * MILLISECOND, 3 * SECOND));
 }
 
 /* A node that is being changed is the most likely one to be miscounted. */
-static void fail_one_early(struct trial *trial)
+static void fail_early(struct trial *trial)
 {
     const struct sim_node *node =
         rng_one_in(&trial->rng, 4) ? cluster_pick(&trial->rng) : trial->subject;
 
     if (await_margin(trial) && (trial->claim.up & node_bit(node)) != 0) {
-        fail_nodes(trial, node_bit(node));
-        if (!rng_one_in(&trial->rng, 4)) {
-            (void)insist("dead", node);
-        }
-        thread_sleep(rng_scale(&trial->rng, 100 * MILLISECOND, 3 * SECOND));
+        unsigned nodes = trial->claim.up &
+                         trial->claim.domains[draw_domain(trial)][node->id - 1];
+
+        fail_nodes(trial, nodes);
+        trial->has_failed_early = true;
+        deal_with_failure(trial, nodes);
     }
 }
 
 /* ------------------------------------------------------------------ changes */
 
-static void add_node(void)
-{
-    struct machine *host = cluster_add_host();
-    char *address = cluster_next_address(host);
-
-    if (!node_commands_is_adding() &&
-        gabion_run(PATIENCE_NS, "node add %s", address)->status == 0) {
-        service_enable(cluster_add_node(host));
-        mounts_set_seeds(sim_cluster.seeds);
-    }
-    free(address);
-}
-
-static bool drain(const struct sim_node *node)
-{
-    if (gabion_run(PATIENCE_NS, "node drain %u", node->id)->status == 0) {
-        return true;
-    }
-    add_node();
-    return insist("drain", node);
-}
-
-/* The cluster may refuse any of these. */
 static void begin_change(struct trial *trial)
 {
-    static const char *const changes[][2] = {
-        { "weight", "30" }, { "weight", "300" }, { "zone", "rack1" },
-        { "class", "hdd" }, { "class", "ssd" },
-    };
-    const char *const *change = PICK(&trial->rng, changes);
-    uint64_t kind = rng_below(&trial->rng, 6);
+    const char *change = trial_change_any(trial->subject, &trial->rng);
 
-    (void)gabion_run(PATIENCE_NS, "config set repair_limit 1M");
-    if (kind < 3) {
-        (void)drain(trial->subject);
-    } else if (kind == 3) {
-        add_node();
-    } else {
-        (void)gabion_run(PATIENCE_NS, "node %s %u %s", change[0],
-                         trial->subject->id, change[1]);
-    }
+    trial->change = change != NULL ? change : trial->change;
     thread_sleep(rng_scale(&trial->rng, 100 * MILLISECOND, 3 * SECOND));
+    sim_census_free(verdict_check(&trial->claim));
 }
 
 /* The pair of nodes that has the fewest replicas, so that the shards can still
@@ -230,10 +237,11 @@ static unsigned find_spare_zone(const struct claim *claim)
  * have yet to move. Status promises no zone then, but power can fail anyway. */
 static void lose_new_zone(struct trial *trial)
 {
-    move_delay_ns = 8 * PATIENCE_NS;
+    trial->change = "zones";
+    move_delay_ns = 8 * TRIAL_PATIENCE_NS;
     for (unsigned i = 0; i + 1 < sim_cluster.n_nodes; i += 2) {
-        (void)gabion_run(PATIENCE_NS, "node zone %u %u pair%u", i + 1, i + 2,
-                         i / 2);
+        (void)gabion_run(TRIAL_PATIENCE_NS, "node zone %u %u pair%u", i + 1,
+                         i + 2, i / 2);
     }
     thread_sleep(rng_scale(&trial->rng, 2 * SECOND, 6 * SECOND));
     if (claim_fetch(&trial->claim)) {
@@ -247,9 +255,9 @@ static void lose_new_zone(struct trial *trial)
 static bool ask_status(struct trial *trial, struct promise *ret_promise)
 {
     const struct claim *claim = &trial->claim;
-    enum domain domain = (enum domain)rng_below(&trial->rng, N_DOMAINS);
     enum sim_class index = (enum sim_class)rng_below(&trial->rng, N_CLASSES);
     const struct claimed_class *class = &claim->classes[index];
+    enum domain domain;
 
     trial->witness = "status";
     /* "Healthy" promises more than the metadata may let a trial destroy. */
@@ -257,7 +265,7 @@ static bool ask_status(struct trial *trial, struct promise *ret_promise)
     if (!await_margin(trial)) {
         return false;
     }
-    domain = claim->n_losable[domain] > 0 ? domain : DOMAIN_NODE;
+    domain = draw_domain(trial);
     *ret_promise = (struct promise){ domain, (unsigned)claim->n_losable[domain],
                                      claim->up };
     if (class->n_losable[domain] > claim->n_losable[domain]) {
@@ -292,7 +300,7 @@ static unsigned count_full_redundancy(const struct claim *claim)
 static bool ask_repair(struct trial *trial, struct promise *ret_promise)
 {
     trial->witness = "repair";
-    if (gabion_run(2 * PATIENCE_NS, "repair")->status != 0 ||
+    if (gabion_run(2 * TRIAL_PATIENCE_NS, "repair")->status != 0 ||
         !claim_fetch(&trial->claim)) {
         return false;
     }
@@ -312,10 +320,12 @@ static bool ask_removal(struct trial *trial, struct promise *ret_promise)
     if (!ask_repair(trial, ret_promise) || !service_is_up(node)) {
         return false;
     }
+    trial->change = "drain";
     trial->witness = removes ? "node remove" : "rebalance";
-    if (!drain(node) ||
-        !(removes ? insist("remove", node)
-                  : gabion_run(2 * PATIENCE_NS, "rebalance")->status == 0)) {
+    if (!trial_change_drain(node, &trial->rng) ||
+        !(removes
+              ? trial_change_insist("remove", node)
+              : gabion_run(2 * TRIAL_PATIENCE_NS, "rebalance")->status == 0)) {
         return false;
     }
     fail_nodes(trial, node_bit(node));
@@ -365,27 +375,35 @@ static bool obtain_promise(struct trial *trial, struct promise *ret_promise)
     }
     /* A run has so little data that any repair_limit moves it in one batch. */
     if (kind > 1 && !rng_one_in(&trial->rng, 4)) {
-        move_delay_ns = rng_scale(&trial->rng, SECOND, 2 * PATIENCE_NS);
+        move_delay_ns = rng_scale(&trial->rng, SECOND, 2 * TRIAL_PATIENCE_NS);
     }
-    if (!rng_one_in(&trial->rng, 4)) {
-        begin_change(trial);
-    }
-    if (!rng_one_in(&trial->rng, 3)) {
-        fail_one_early(trial);
+    (void)gabion_run(TRIAL_PATIENCE_NS, "config set repair_limit 1M");
+    for (uint64_t n = rng_below(&trial->rng, 3); n < 3; n++) {
+        if (!rng_one_in(&trial->rng, 5)) {
+            begin_change(trial);
+        }
+        if (rng_one_in(&trial->rng, 3)) {
+            fail_early(trial);
+        }
+        if (rng_one_in(&trial->rng, 2)) {
+            trial->subject = cluster_pick(&trial->rng);
+        }
     }
     /* The early failure alone must be survived too. */
     return (kind == 1 && ask_repair(trial, ret_promise)) ||
-           ask_status(trial, ret_promise) || trial->failed != 0;
+           ask_status(trial, ret_promise) || trial->has_failed_early;
 }
 
 static const char *run(void *context)
 {
+    static const char *const domain_names[] = { "nodes", "hosts", "zones" };
     struct trial *trial = context;
     struct promise promise = { .n = 0 };
     struct sim_census *census;
     unsigned victims;
     char *problem;
 
+    trial->unsupervised = cluster_nodes_on(NULL);
     isolate();
     if (has_unknown_damage()) {
         return "unknown_damage";
@@ -400,7 +418,8 @@ static const char *run(void *context)
     fail_nodes(trial, victims);
     problem = readout_everything();
     if (problem == NULL) {
-        return trial->witness;
+        return sim_format("%s.%s.%s", trial->witness,
+                          domain_names[promise.domain], trial->change);
     }
     if (!is_excused(trial)) {
         sim_fail("promise is broken",
@@ -420,7 +439,7 @@ int64_t trial_move_delay_ns(void)
 void trial_hold(struct rng *rng)
 {
     static const char *const spared[] = { NULL };
-    struct trial trial = { .rng = { rng_next(rng) } };
+    struct trial trial = { .rng = { rng_next(rng) }, .change = "unchanged" };
 
     branch_run("audit.trial", spared, run, &trial);
 }

@@ -13,7 +13,7 @@
 
 /* Both processes have it in shared memory. */
 struct result {
-    const char *outcome; /* a literal has the same address in both */
+    char outcome[64];
     uint64_t hash;
 };
 
@@ -47,7 +47,8 @@ void branch_run(const char *name,
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
         threads_freeze(spared);
         processes_resume();
-        result->outcome = run(context);
+        (void)snprintf(result->outcome, sizeof result->outcome, "%s",
+                       run(context));
         result->hash = report_hash_value();
         trace(TRACE_STEPS, "branch ends: %s", result->outcome);
         (void)fflush(stdout);

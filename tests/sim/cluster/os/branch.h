@@ -3,7 +3,7 @@
 #pragma once
 
 /* Call `run` in a branch, which takes no simulated time for the caller. A check
- * that fails in the branch fails the run. `run` returns a literal that
+ * that fails in the branch fails the run. `run` returns a short text that
  * describes the outcome, which is counted as "`name`.OUTCOME".
  *
  * The simulation's own threads stand still in the branch, except for the caller
