@@ -442,8 +442,11 @@ static int check_databases(struct node *node,
                            const struct node_config *config,
                            struct errmsg *msg)
 {
-    int rc = db_files_convert(config->data, node->superblock, msg);
+    int rc;
 
+    /* This start has not changed any database yet. */
+    clock_keeper_create(config->data, db_files_changed_ms(config->data));
+    rc = db_files_convert(config->data, node->superblock, msg);
     if (rc == 0) {
         rc = db_files_check_log(config->data, node->superblock, config->map,
                                 config->id, msg);

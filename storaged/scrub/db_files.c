@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -66,6 +67,26 @@ int db_files_list(const char *data, glob_t *ret_paths)
     }
     return rc != 0 ? rc
                    : find(data, index_place_find(data), GLOB_APPEND, ret_paths);
+}
+
+int64_t db_files_changed_ms(const char *data)
+{
+    glob_t paths;
+    int64_t newest_ms = 0;
+
+    /* Closing a database removes its WAL from the directory. */
+    if (db_files_list(data, &paths) == 0 && paths.gl_pathc > 0 &&
+        find(data, "meta", GLOB_APPEND, &paths) == 0) {
+        for (size_t i = 0; i < paths.gl_pathc; i++) {
+            struct stat status;
+
+            if (stat(paths.gl_pathv[i], &status) == 0) {
+                newest_ms = MAX(newest_ms, status.st_mtim.tv_sec * 1000);
+            }
+        }
+    }
+    globfree(&paths);
+    return newest_ms;
 }
 
 static int convert(const char *path, bool is_protected, struct errmsg *msg)

@@ -15,6 +15,10 @@
  * them with globfree(3), also after an error. Errors: -ENOMEM */
 MUST_CHECK int db_files_list(const char *data, glob_t *ret_paths);
 
+/* When a database was last changed or closed, in milliseconds since the epoch
+ * by the machine's clock of that time. 0: there is none, or it is unknown. */
+int64_t db_files_changed_ms(const char *data);
+
 /* Give all databases valid checksums (page_convert.h). One that fails SQLite's
  * integrity check is marked as damaged. One without checksums stays as it is if
  * the disk has no room for its conversion.

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -37,6 +38,24 @@ static int decode(const Gabion__ExpiryClock *stored,
             (struct expiry_jump){ stored->size_ms[i], stored->left_ms[i] };
     }
     return 0;
+}
+
+void clock_keeper_create(const char *dir, int64_t known_ms)
+{
+    Gabion__ExpiryClock stored = GABION__EXPIRY_CLOCK__INIT;
+    char path[PATH_MAX];
+    int rc;
+
+    (void)snprintf(path, sizeof path, "%s/" NAME, dir);
+    if (known_ms <= 0 || access(path, F_OK) == 0 || errno != ENOENT) {
+        return;
+    }
+    stored.time_ms = known_ms;
+    rc = state_file_save_in(dir, NAME, &stored.base);
+    if (rc != 0) {
+        log_warn("cannot create the expiry clock dir=%s error=\"%s\"", dir,
+                 err_text(rc));
+    }
 }
 
 void clock_keeper_init(struct clock_keeper *keeper,

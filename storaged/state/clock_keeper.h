@@ -17,6 +17,11 @@ struct clock_keeper {
     int64_t saved_at_ms;      /* clock_mono_ms() */
 };
 
+/* If `dir` has no clock, as after an upgrade, store one that stands at
+ * `known_ms`, a time that the node has reached before. With 0, or after an
+ * error, the clock starts from the date. */
+void clock_keeper_create(const char *dir, int64_t known_ms);
+
 /* Give the stored clock to `time`, which has not been started. */
 void clock_keeper_init(struct clock_keeper *keeper,
                        const char *dir,

@@ -17,6 +17,16 @@ at = dict(Bucket="docs", Key="key")
 has_upload() {
     s3 'exit(not s3.list_multipart_uploads(Bucket="docs").get("Uploads"))'
 }
+has_object() {
+    s3 "exit(not s3.list_objects_v2(Bucket='docs', Prefix='$1')['KeyCount'])"
+}
+lacks_object() {
+    s3 "exit(s3.list_objects_v2(Bucket='docs', Prefix='$1')['KeyCount'])"
+}
+delete_retained() {
+    s3 'version = s3.list_object_versions(Bucket="vault")["Versions"][0]["VersionId"]
+s3.delete_object(Bucket="vault", Key="key", VersionId=version)' 2>"$work/refusal"
+}
 in_trash() {
     gabion trash list "/$1" >"$work/trash" || fail "the trash cannot be listed"
     contains "$1/file" <"$work/trash"
@@ -81,6 +91,12 @@ has_upload || fail "a wrong clock has expired an upload"
 cluster stop s3-2
 
 echo "without agreement, expiry waits"
+s3 's3.put_object(Bucket="docs", Key="a-week")
+s3.put_object(Bucket="docs", Key="overdue")
+s3.create_bucket(Bucket="vault", ObjectLockEnabledForBucket=True)
+s3.put_object_lock_configuration(Bucket="vault", ObjectLockConfiguration=dict(
+    ObjectLockEnabled="Enabled", Rule=dict(DefaultRetention=dict(Mode="COMPLIANCE", Days=7))))
+s3.put_object(Bucket="vault", Key="key")'
 discard week 7d
 mkdir "$mnt/plan"
 gabion snapshot create /week locked >/dev/null
@@ -101,12 +117,29 @@ wait_until 60 expiry_lags || fail "status does not show that expiry waits"
 for id in 1 2 3; do cluster kill $id; done
 for id in 1 2 3; do with_clock $id cluster start $id; done
 await_agreement 1
+wait_until 60 expiry_lags || fail "a crash has ended the wait"
+
+echo "and at the first start after an upgrade, without stored clocks"
+for id in 1 2 3; do cluster stop $id; done
+rm "$work"/cluster/node[123]/data/clock
+for id in 1 2 3; do with_clock $id cluster start $id; done
+await_agreement 1
+wait_until 60 expiry_lags || fail "the first start trusts the date"
 discard brief 3s
 wait_until 60 has_expired brief || fail "a period that began after the jump does not end"
 wait_until 60 has_snapshots 2 || fail "a snapshot with a wrong date has displaced another"
 in_trash week || fail "a wrong date has emptied the trash"
 wait_until 60 with_clock fast has_upload 2>/dev/null || fail "a wrong date has expired an upload"
 ! gabion snapshot delete /week@locked 2>/dev/null || fail "a wrong date has ended a lock"
+! with_clock fast delete_retained || fail "a wrong date has ended a retention period"
+contains AccessDenied <"$work/refusal" || fail "the deletion fails otherwise: $(cat "$work/refusal")"
+with_clock fast s3 's3.put_bucket_lifecycle_configuration(Bucket="docs", LifecycleConfiguration=dict(Rules=[
+    dict(Status="Enabled", Filter=dict(Prefix="a-week"), Expiration=dict(Days=7)),
+    dict(Status="Enabled", Filter=dict(Prefix="overdue"), Expiration=dict(Date="2020-01-01"))]))'
+cluster stop s3-2 # its next pass is far off
+with_clock fast cluster start s3-2
+wait_until 60 with_clock fast lacks_object overdue || fail "no lifecycle rule is applied"
+with_clock fast has_object a-week || fail "a wrong date has applied a lifecycle rule"
 
 echo "the administrator confirms the date"
 gabion cluster confirm-time --yes >/dev/null 2>&1 || fail "the time cannot be confirmed"
@@ -116,6 +149,8 @@ gabion snapshot delete /week@locked >/dev/null
 cluster stop s3-2 # its next pass is far off
 with_clock fast cluster start s3-2
 await_log s3-2/log "removed an abandoned upload"
+wait_until 60 with_clock fast lacks_object a-week || fail "the lifecycle rule is not applied"
+wait_until 60 with_clock fast delete_retained || fail "the retention period does not end: $(cat "$work/refusal")"
 
 echo "each write changes a ctime that is in the future"
 wait_until 120 stamps_ahead || fail "the mount does not follow the nodes"
