@@ -631,6 +631,27 @@ int raft_group_snapshot(struct raft_group *group,
                                group->config.trailing);
 }
 
+int raft_group_shorten(struct raft_group *group,
+                       uint64_t now_ms,
+                       uint64_t index,
+                       uint64_t size)
+{
+    uint64_t needed = group_needed_index(group);
+    const struct log_entry *entry;
+    uint64_t bytes = 0;
+    uint64_t n = 0;
+
+    while (n < group->config.trailing &&
+           (entry = entry_list_get(&group->log, index - n)) != NULL) {
+        bytes += entry->size;
+        if (bytes > size && index - n < needed) {
+            break;
+        }
+        n++;
+    }
+    return snapshot_if_allowed(group, now_ms, index, n);
+}
+
 int raft_group_trim(struct raft_group *group, uint64_t now_ms, uint64_t index)
 {
     return snapshot_if_allowed(group, now_ms, index, 0);

@@ -171,6 +171,14 @@ MUST_CHECK int raft_group_snapshot(struct raft_group *group,
                                    uint64_t now_ms,
                                    uint64_t index);
 
+/* As raft_group_snapshot(), but keep at most `size` bytes for slow followers. A
+ * leader also keeps the entries that a follower lacks, unless that has been
+ * behind for seconds. */
+MUST_CHECK int raft_group_shorten(struct raft_group *group,
+                                  uint64_t now_ms,
+                                  uint64_t index,
+                                  uint64_t size);
+
 /* As raft_group_snapshot(), but keep no entry up to `index` for slow followers.
  * `index` may be that of the last snapshot. */
 MUST_CHECK int raft_group_trim(struct raft_group *group,

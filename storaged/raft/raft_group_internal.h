@@ -254,6 +254,10 @@ uint32_t group_find_behind(const struct raft_group *group,
 void group_note_progress(struct raft_group *group,
                          const Gabion__RaftMessage *message);
 
+/* The lowest match index of the members that are not behind in the sense of
+ * group_find_behind(); UINT64_MAX unless this replica leads such members. */
+uint64_t group_needed_index(const struct raft_group *group);
+
 /* The lowest match index of the followers for which the log is kept;
  * UINT64_MAX when there is none. */
 uint64_t group_retained_index(const struct raft_group *group);

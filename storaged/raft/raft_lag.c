@@ -138,3 +138,21 @@ uint32_t group_find_behind(const struct raft_group *group,
     }
     return bits;
 }
+
+uint64_t group_needed_index(const struct raft_group *group)
+{
+    const struct raft_configuration *members = &group->raft.configuration;
+    uint64_t lowest = UINT64_MAX;
+
+    for (unsigned i = 0; i < members->n; i++) {
+        uint64_t id = members->servers[i].id;
+        uint64_t match;
+
+        if (id != group->replica &&
+            raft_group_get_match(group, id, &match) == 0 &&
+            match >= group->commit_marks[1] && match < lowest) {
+            lowest = match;
+        }
+    }
+    return lowest;
+}

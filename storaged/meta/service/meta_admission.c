@@ -36,6 +36,11 @@
 /* With more free space than this, shorter logs would gain little. */
 #define NEARLY_FULL_MAX (2 * LAST_RESERVE_MAX)
 
+/* Space is short if less than this fraction of the disk is free. One log of
+ * each shard then gets the second fraction of that, or half of the reserve. */
+#define SHORT_DIVISOR 4u
+#define LOG_DIVISOR   32u
+
 /* The reserve covers a smaller backlog of the shard. */
 #define BACKLOG_MIN (UINT64_C(256) << 10)
 
@@ -53,6 +58,7 @@ struct meta_admission {
     struct space undo_space;     /* the same disk, with a part of that */
     struct space log_space;      /* the same disk, until it is nearly full */
     struct space_grants *grants; /* owned */
+    uint64_t total;              /* the size of the disk at the start */
 };
 
 static uint64_t room_for_extents(const Gabion__CommitWrites *op)
@@ -343,9 +349,19 @@ int meta_admission_take_bytes(struct meta_admission *admission, uint64_t size)
     return space_take(&admission->space, size, false);
 }
 
-bool meta_admission_is_nearly_full(struct meta_admission *admission)
+uint64_t meta_admission_log_room(struct meta_admission *admission)
 {
-    return space_available(&admission->log_space) == 0;
+    const struct meta_admission_config *config = &admission->config;
+    uint64_t available = space_available(&admission->log_space);
+
+    if (available == 0) {
+        return 0;
+    }
+    return available >= admission->total / SHORT_DIVISOR
+               ? UINT64_MAX
+               : MAX(config->reserve / 2, available / LOG_DIVISOR) /
+                         MAX(config->n_shards, 1) +
+                     1;
 }
 
 /* The space above the reserve on this node, and on a majority. */
@@ -388,6 +404,7 @@ int meta_admission_new(const struct meta_admission_config *config,
 {
     struct meta_admission *admission = calloc(1, sizeof *admission);
     int dir = admission != NULL ? fd_open_parent(config->path) : -ENOMEM;
+    struct space_usage usage = { 0 };
     int removal_rc;
     int undo_rc;
     int log_rc;
@@ -409,6 +426,8 @@ int meta_admission_new(const struct meta_admission_config *config,
                    MIN(config->reserve - config->reserve / 4, NEARLY_FULL_MAX));
     rc = rc != 0 ? rc : undo_rc;
     rc = rc != 0 ? rc : log_rc;
+    rc = rc != 0 ? rc : space_measure(&admission->space, &usage);
+    admission->total = usage.total;
     if (rc == 0) {
         rc = removal_rc != 0
                  ? removal_rc

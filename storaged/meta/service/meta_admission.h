@@ -25,6 +25,7 @@ struct meta_admission_config {
     void *resign_context; /* borrowed, for resign */
 
     struct follower_room *followers; /* borrowed; NULL: they have room */
+    uint32_t n_shards;               /* of the cluster; 0 counts as 1 */
 };
 
 /* Errors: -ENOMEM; those of open(2) and fstatvfs(3) */
@@ -51,9 +52,11 @@ MUST_CHECK int meta_admission_take_chunk(struct meta_admission *admission,
 MUST_CHECK int meta_admission_take_bytes(struct meta_admission *admission,
                                          uint64_t size);
 
-/* Whether only removals and undos are admitted, and so little space is left
- * that the size of the logs matters. It holds for followers too. */
-bool meta_admission_is_nearly_full(struct meta_admission *admission);
+/* The bytes that the shard's write-ahead log may take, and likewise its Raft
+ * log between two snapshots. UINT64_MAX: a quarter of the disk is free. 0: it
+ * is nearly full, and only removals and undos are admitted. It holds for
+ * followers too. */
+uint64_t meta_admission_log_room(struct meta_admission *admission);
 
 /* Renew the session's grant, or end it unless `is_wanted`. Returns its size. */
 uint64_t meta_admission_grant(struct meta_admission *admission,

@@ -341,19 +341,20 @@ static int jobs_new(struct meta_service *service,
     return jobs->rc != 0 ? jobs->rc : pin_guard_new(&pins, &service->pins);
 }
 
-static bool is_nearly_full(void *context)
+static uint64_t log_room(void *context)
 {
     struct meta_service *service = context;
 
-    return meta_admission_is_nearly_full(service->admission);
+    return meta_admission_log_room(service->admission);
 }
 
 static int admission_new(struct meta_service *service,
                          const struct meta_service_config *config)
 {
     const struct meta_admission_config admission = {
-        service->shard, config->shard.path,     config->reserve,
-        config->resign, config->resign_context, config->followers
+        service->shard,  config->shard.path,     config->reserve,
+        config->resign,  config->resign_context, config->followers,
+        config->n_shards
     };
 
     return meta_admission_new(&admission, &service->admission);
@@ -428,7 +429,7 @@ int meta_service_new(const struct meta_service_config *config,
     shard.applied = applied;
     shard.leased = leased;
     shard.led = led;
-    shard.is_nearly_full = is_nearly_full;
+    shard.log_room = log_room;
     shard.context = service;
     pool_task_init(&service->begin_task, shard.host->appliers, shard.id.shard,
                    begin_step);

@@ -51,7 +51,8 @@ struct meta_service_config {
     int64_t expiry_ms; /* session timeout; 0: META_EXPIRY_MS */
     /* bytes kept free on the filesystem for ops that free space */
     uint64_t reserve;
-    struct txn_runner *txns;          /* borrowed: runs cross-shard ops */
+    uint32_t n_shards;       /* of the cluster, which share that space */
+    struct txn_runner *txns; /* borrowed: runs cross-shard ops */
     struct recall_channels *channels; /* borrowed */
     struct rpc_client *rpc;           /* borrowed: to delete garbage on nodes */
     struct instance_poll *instances;  /* borrowed: for the healer */

@@ -118,9 +118,9 @@ struct shard_config {
     uint64_t snapshot_entries; /* between snapshots; 0:
                                   SHARD_SNAPSHOT_ENTRIES */
 
-    /* Whether the disk is so full that the replica must keep its logs short.
-     * Any thread; must return quickly. NULL: never. */
-    bool (*is_nearly_full)(void *context);
+    /* As meta_admission_log_room(). Any thread; must return quickly. NULL: the
+     * disk is never short of space. */
+    uint64_t (*log_room)(void *context);
 
     struct meta_observer observer; /* of the ops; may be all zeros */
 

@@ -252,10 +252,11 @@ static void count(struct shard *shard, const struct applied *applied, size_t n)
 /* Whether a checkpoint or a snapshot is due. */
 static bool wants_keeping(struct shard *shard)
 {
+    uint64_t log_limit = shard_log_limit(shard);
     bool wants_snapshot;
 
     (void)pthread_mutex_lock(&shard->lock);
-    wants_snapshot = shard_is_snapshot_due_locked(shard);
+    wants_snapshot = shard_is_snapshot_due_locked(shard, log_limit);
     (void)pthread_mutex_unlock(&shard->lock);
     return wants_snapshot || shard_is_wal_full(shard, shard->db);
 }

@@ -97,7 +97,8 @@ struct shard {
     /* checkpoint_task only: pages have been released since the last checkpoint
      */
     bool has_released;
-    atomic_bool cancels; /* aborts the install */
+    int64_t checkpointed_ms; /* checkpoint_task only: when one was last due */
+    atomic_bool cancels;     /* aborts the install */
     struct {
         uint64_t index; /* minimum applied index; 0: no copy is needed */
         uint32_t node;  /* node to fetch from */
@@ -178,8 +179,10 @@ MUST_CHECK int shard_store_open(struct shard *shard, struct errmsg *msg);
  * applied less than shard_applied() */
 int shard_store_close(struct shard *shard);
 
-/* Whether enough has been applied since the last snapshot. */
-bool shard_is_snapshot_due_locked(const struct shard *shard);
+/* Whether enough has been applied since the last snapshot. `log_limit` is that
+ * of shard_log_limit(), which may wait for the disk. */
+bool shard_is_snapshot_due_locked(const struct shard *shard,
+                                  uint64_t log_limit);
 
 /* shard_shrink.c: whether the write-ahead log needs a checkpoint. */
 bool shard_is_wal_full(const struct shard *shard, struct meta_db *db);
@@ -189,6 +192,9 @@ void shard_checkpoint(struct pool_task *task);
 void shard_install(struct pool_task *task);
 
 /* ---- shard_shrink.c ---- */
+
+/* The bytes that the free space allows each log; UINT64_MAX: it is ample. */
+uint64_t shard_log_limit(const struct shard *shard);
 
 /* raft_machine.quiet; the context is the shard. */
 void shard_note_quiet(void *context, uint64_t trim_index);

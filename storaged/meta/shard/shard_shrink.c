@@ -2,10 +2,11 @@
  * its database, its write-ahead log, and its entries in the Raft log. Each
  * replica does so on its own, because no row changes.
  *
- * On a nearly full disk the logs must not take the space that remains for an
- * undo or for deleting a snapshot. The replica then checkpoints early, and
- * drops even the entries that an absent member lacks. That member will need a
- * copy. */
+ * While space is short, the logs of a busy shard must not take the room in
+ * which file data is overwritten. The replica then checkpoints and takes
+ * snapshots early, and an absent member will sooner need a copy. On a nearly
+ * full disk it drops all applied entries, to leave the space that remains for
+ * an undo or for deleting a snapshot. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/param.h>
@@ -13,6 +14,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "storaged/meta/shard/shard_internal.h"
+#include "storaged/sql/page_format.h"
 
 /* The pause after a transaction that releases pages is this many times its
  * duration, within limits, so that the node's other work is not slowed. */
@@ -22,16 +24,26 @@
 
 #define SLACK_PERCENT 5u
 #define WAL_SIZE_KEPT (256 << 10)
+#define WAL_KEPT_MS   10000
 
-#define WAL_PAGES_NEARLY_FULL 64u
+/* Shorter logs would cost more syncs than their space is worth. */
+#define LOG_SIZE_MIN (UINT64_C(256) << 10)
 
 /* A smaller log is not worth the copy that an absent member would need. */
 #define TRIM_BYTES_MIN (UINT64_C(1) << 20)
 
-static bool is_nearly_full(const struct shard *shard)
+static uint64_t log_room(const struct shard *shard)
 {
-    return shard->config.is_nearly_full != NULL &&
-           shard->config.is_nearly_full(shard->config.context);
+    return shard->config.log_room != NULL
+               ? shard->config.log_room(shard->config.context)
+               : UINT64_MAX;
+}
+
+uint64_t shard_log_limit(const struct shard *shard)
+{
+    uint64_t room = log_room(shard);
+
+    return MAX(room, LOG_SIZE_MIN);
 }
 
 bool shard_is_wal_full(const struct shard *shard, struct meta_db *db)
@@ -39,7 +51,7 @@ bool shard_is_wal_full(const struct shard *shard, struct meta_db *db)
     uint64_t n_pages = meta_db_wal_pages(db);
 
     return n_pages > shard->config.wal_pages_max ||
-           (n_pages > WAL_PAGES_NEARLY_FULL && is_nearly_full(shard));
+           n_pages * WAL_FRAME_SIZE > shard_log_limit(shard);
 }
 
 /* A busy leader keeps its log, because its followers are a little behind. A
@@ -49,7 +61,7 @@ static bool must_trim(struct shard *shard, bool is_busy_leader)
 {
     return !is_busy_leader &&
            atomic_load(&shard->log_growth) >= TRIM_BYTES_MIN &&
-           is_nearly_full(shard);
+           log_room(shard) == 0;
 }
 
 void shard_note_quiet(void *context, uint64_t trim_index)
@@ -91,6 +103,16 @@ static enum free_pages_result release_pages(struct shard *shard,
     return result;
 }
 
+/* Few entries can change many pages. If the WAL were truncated between them,
+ * writers would take the space that it needs again. */
+static bool must_keep_wal(const struct shard *shard)
+{
+    uint64_t room = log_room(shard);
+
+    return room > 0 && room < UINT64_MAX &&
+           clock_mono_ms() < shard->checkpointed_ms + WAL_KEPT_MS;
+}
+
 /* Take one step, and schedule the next. */
 static int shrink_database(struct shard *shard, struct meta_db *db, bool leads)
 {
@@ -101,7 +123,8 @@ static int shrink_database(struct shard *shard, struct meta_db *db, bool leads)
     int rc = 0;
 
     shard->has_released |= result == FREE_PAGES_RELEASED;
-    if (result != FREE_PAGES_RELEASED) { /* the file shrinks at a checkpoint */
+    /* The file shrinks at a checkpoint. */
+    if (result != FREE_PAGES_RELEASED && !must_keep_wal(shard)) {
         rc = meta_db_truncate_wal(db, shard->has_released ? 0 : WAL_SIZE_KEPT,
                                   &is_truncated);
         shard->has_released &= !is_truncated;

@@ -5,7 +5,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
@@ -139,30 +141,36 @@ void shard_reader_release(struct shard *shard, struct meta_reader *reader)
 
 /* -------------------------------------------------- checkpoint, snapshot */
 
+struct offer {
+    uint64_t index;
+    uint64_t
+        kept_size; /* of entries for slow followers; UINT64_MAX: as usual */
+};
+
 static int take_snapshot(struct raft_group *group,
                          uint64_t now_ms,
                          void *context)
 {
-    const uint64_t *index = context;
+    const struct offer *offer = context;
 
-    return raft_group_snapshot(group, now_ms, *index);
-}
-
-static int trim_log(struct raft_group *group, uint64_t now_ms, void *context)
-{
-    const uint64_t *index = context;
-
-    return raft_group_trim(group, now_ms, *index);
+    if (offer->kept_size == 0) {
+        return raft_group_trim(group, now_ms, offer->index);
+    }
+    return offer->kept_size == UINT64_MAX
+               ? raft_group_snapshot(group, now_ms, offer->index)
+               : raft_group_shorten(group, now_ms, offer->index,
+                                    offer->kept_size);
 }
 
 /* The database is durable up to `index`, so the log may be compacted. The
  * database must not be held, because the Raft node may be waiting for it. */
 static void offer_snapshot(struct shard *shard,
-                           raft_node_function *take,
-                           uint64_t index)
+                           uint64_t index,
+                           uint64_t kept_size)
 {
+    struct offer offer = { index, kept_size };
     int rc = raft_node_call(shard->config.host->raft, shard->config.id.shard,
-                            take, &index);
+                            take_snapshot, &offer);
 
     if (rc == 0) { /* otherwise a later snapshot covers it */
         (void)pthread_mutex_lock(&shard->lock);
@@ -171,18 +179,19 @@ static void offer_snapshot(struct shard *shard,
     }
 }
 
-bool shard_is_snapshot_due_locked(const struct shard *shard)
+bool shard_is_snapshot_due_locked(const struct shard *shard, uint64_t log_limit)
 {
     return shard->since_entries >= shard->config.snapshot_entries ||
-           shard->since_bytes >= SHARD_SNAPSHOT_BYTES;
+           shard->since_bytes >= MIN(SHARD_SNAPSHOT_BYTES, log_limit);
 }
 
 static bool take_snapshot_due(struct shard *shard)
 {
+    uint64_t log_limit = shard_log_limit(shard);
     bool is_due;
 
     LOCK_GUARD(&shard->lock);
-    is_due = shard_is_snapshot_due_locked(shard);
+    is_due = shard_is_snapshot_due_locked(shard, log_limit);
     if (is_due) {
         shard->since_entries = 0;
         shard->since_bytes = 0;
@@ -213,6 +222,7 @@ static int checkpoint_if_due(struct shard *shard, struct meta_db *db)
     if (!is_wanted && !shard_is_wal_full(shard, db)) {
         return 0;
     }
+    shard->checkpointed_ms = clock_mono_ms();
     rc = meta_db_checkpoint(db);
     LOCK_GUARD(&shard->lock);
     assert(shard->unstored_bytes >= unstored_bytes);
@@ -259,9 +269,9 @@ void shard_checkpoint(struct pool_task *task)
         raft_node_fail(shard->config.host->raft, shard->config.id.shard,
                        why.text);
     } else if (durable > 0) {
-        offer_snapshot(shard, take_snapshot, durable);
+        offer_snapshot(shard, durable, shard_log_limit(shard));
     } else if (trim_index > 0) {
-        offer_snapshot(shard, trim_log, trim_index);
+        offer_snapshot(shard, trim_index, 0);
     }
     if (rc == 0) {
         shard_purge(shard);

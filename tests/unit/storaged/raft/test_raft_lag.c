@@ -111,6 +111,26 @@ START_TEST(a_follower_that_lacks_old_entries_is_reported)
 }
 END_TEST
 
+START_TEST(a_short_log_is_kept_only_for_a_follower_that_keeps_up)
+{
+    uint64_t matched;
+    uint64_t index;
+
+    config.trailing = 100;
+    lead();
+    matched = commit(10, 0);
+    acknowledge(SLOW, matched);
+    index = commit(10, 0);
+    ck_assert_int_eq(raft_group_shorten(group, now, index, 1), 0);
+    ck_assert_uint_eq(status().first, matched);
+
+    (void)commit(1, 5000);
+    index = commit(1, 5000);
+    ck_assert_int_eq(raft_group_shorten(group, now, index, 1), 0);
+    ck_assert_uint_eq(status().first, index);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("raft_lag");
@@ -121,6 +141,8 @@ int main(void)
     tcase_add_test(tcase, the_log_is_not_kept_for_a_dead_follower);
     tcase_add_test(tcase, the_log_is_not_kept_beyond_the_bound);
     tcase_add_test(tcase, a_follower_that_lacks_old_entries_is_reported);
+    tcase_add_test(tcase,
+                   a_short_log_is_kept_only_for_a_follower_that_keeps_up);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
