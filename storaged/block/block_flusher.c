@@ -33,6 +33,9 @@
 /* The index is synced when more is set aside, but at most this often. */
 #define ASIDE_SYNC_MS 2000
 
+/* The index's write-ahead log gets at most this fraction of the free space. */
+#define WAL_DIVISOR 16u
+
 /* Open runs are checked for expiry at this interval. */
 #define RUNS_MS 1000
 
@@ -91,6 +94,7 @@ static void shrink_index(struct block_store *store)
     uint64_t n_deletes =
         __atomic_load_n(&store->counts.deletes, __ATOMIC_RELAXED);
     bool has_more = false;
+    uint64_t wal_room;
     int rc;
 
     if (flusher->shrink_ms == 0 && flusher->n_deletes != n_deletes) {
@@ -100,10 +104,11 @@ static void shrink_index(struct block_store *store)
         return;
     }
     flusher->n_deletes = n_deletes;
+    wal_room = space_available(&store->space) / WAL_DIVISOR;
     (void)pthread_mutex_lock(&store->index_lock);
     rc = block_store_has_failed(store)
              ? 0
-             : block_index_shrink(store->index, &has_more);
+             : block_index_shrink(store->index, wal_room, &has_more);
     (void)pthread_mutex_unlock(&store->index_lock);
     if (rc != 0 && rc != -EAGAIN) {
         log_warn("cannot shrink the block index error=%s", err_text(rc));

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -17,6 +18,7 @@
 #include "storaged/sql/free_pages.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/meta_sql.h"
+#include "storaged/sql/page_format.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
 #include "storaged/sql/schema_check.h"
@@ -27,11 +29,13 @@
 /* An index up to this size gets a full integrity check at every start. */
 #define SMALL_SIZE (4 << 20)
 
-/* block_index_shrink() keeps free pages of this share of the content and a log
- * of this size. It rebuilds an index of an earlier release, which cannot shrink
- * in steps, once its content is this small. */
+/* block_index_shrink() keeps free pages of this share of the content, and a log
+ * of twice the size at which it is checkpointed. It rebuilds an index of an
+ * earlier release, which cannot shrink in steps, once its content is this
+ * small. */
 #define SLACK_PERCENT    25u
-#define WAL_SIZE_MAX     (4 << 20)
+#define WAL_SIZE         (UINT64_C(500) * PAGE_BYTES)
+#define WAL_SIZE_MIN     (UINT64_C(64) * PAGE_BYTES)
 #define REBUILD_SIZE_MAX (32u << 20)
 
 #define BUSY_MS    5000
@@ -727,27 +731,31 @@ int block_index_sync(struct block_index *index)
     return rc;
 }
 
-static bool has_large_wal(const struct block_index *index)
+static bool has_large_wal(const struct block_index *index, uint64_t size_max)
 {
     struct stat status;
 
     return stat(sqlite3_filename_wal(sqlite3_db_filename(index->db, "main")),
                 &status) == 0 &&
-           status.st_size > WAL_SIZE_MAX;
+           (uint64_t)status.st_size > size_max;
 }
 
-int block_index_shrink(struct block_index *index, bool *ret_has_more)
+int block_index_shrink(struct block_index *index,
+                       uint64_t wal_room,
+                       bool *ret_has_more)
 {
     static const struct free_pages_policy policy = { SLACK_PERCENT,
                                                      REBUILD_SIZE_MAX };
     struct meta_sql sql = { .handle = index->db };
     enum free_pages_result result = FREE_PAGES_NONE;
+    uint64_t wal_size = MIN(MAX(wal_room, WAL_SIZE_MIN), WAL_SIZE);
     int rc = free_pages_release(&sql, &policy, &result);
 
+    (void)sqlite3_wal_autocheckpoint(index->db, (int)(wal_size / PAGE_BYTES));
     *ret_has_more = rc == 0 && result == FREE_PAGES_RELEASED;
     index->has_released |= *ret_has_more;
     if (rc == 0 && !*ret_has_more &&
-        (index->has_released || has_large_wal(index))) {
+        (index->has_released || has_large_wal(index, 2 * wal_size))) {
         rc = checkpoint(index, SQLITE_CHECKPOINT_TRUNCATE);
         index->has_released = rc != 0;
     }

@@ -149,8 +149,10 @@ MUST_CHECK int block_index_sync(struct block_index *index);
 
 /* Take one short step to return the space of deleted rows, and of a large
  * write-ahead log, to the filesystem. `*ret_has_more` asks for another call.
+ * From now on the log is kept below `wal_room` bytes, within limits.
  * Errors: also -EAGAIN as for block_index_sync(). */
 MUST_CHECK int block_index_shrink(struct block_index *index,
+                                  uint64_t wal_room,
                                   bool *ret_has_more);
 
 /* Find the row of `key`. Callable from any thread. Errors: also -ENOENT. */
