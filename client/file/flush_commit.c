@@ -130,18 +130,19 @@ static int emit_pending(struct flush *flush,
     return rc;
 }
 
-/* Many blocks of a dropped file may be stored already. Committing their objects
- * without extents makes them garbage, which frees the space long before a scrub
- * would. */
-static void name_dropped_objects(struct flush *flush,
-                                 const struct flush_item *item)
+/* Many blocks of a dropped file, or of data that has been overwritten, may be
+ * stored already. Committing their objects without extents makes them garbage,
+ * which frees the space long before a scrub would. An object that the shard may
+ * have refused must not fail the commit of other data again. */
+static void name_dead_objects(struct flush *flush,
+                              const struct flush_item *item)
 {
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
 
-        if (object->item == item && log_object_was_sent(object->log) &&
-            flush_is_in_pool(object)) {
-            assert(!object->is_live);
+        if (object->item == item && !object->is_live &&
+            (item->is_dropped || !object->log->needs_copy) &&
+            log_object_was_sent(object->log) && flush_is_in_pool(object)) {
             (void)name_object(flush, object);
             flush->commits->infos[object->info_index].missing = 0;
         }
@@ -157,7 +158,7 @@ static bool build_item(struct flush *flush, struct flush_item *item)
     assert(item->is_taken && flush_item_is_ok(item));
     item->first_extent = flush->commits->n_extents;
     if (item->is_dropped) {
-        name_dropped_objects(flush, item);
+        name_dead_objects(flush, item);
         return true; /* an empty write, which carries the removal */
     }
     EXTENT_MAP_FOR_EACH (extent, &pending->map) {
@@ -169,6 +170,10 @@ static bool build_item(struct flush *flush, struct flush_item *item)
         return false;
     }
     item->n_extents = flush->commits->n_extents - item->first_extent;
+    /* A commit without objects may be deferred, and so must not be refused. */
+    if (flush->commits->n_infos > flush->commits->first_info) {
+        name_dead_objects(flush, item);
+    }
     LOCK_GUARD(item->view->lock);
     grows =
         !file_view_has_attr(item->view) || pending->end > item->view->attr.size;
