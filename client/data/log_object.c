@@ -204,8 +204,9 @@ static void run_put(struct pool_job *job)
     do {
         start_ms = clock_mono_ms();
         rc = try_put(stripe);
-    } while (rc == -ENOSPC && stripe->queued_ms >= object->refused_ms &&
-             write_room_await(object->env, start_ms, n_refusals++ == 0));
+    } while (rc != 0 && stripe->queued_ms >= object->refused_ms &&
+             !object->is_too_wide &&
+             write_room_await(object->env, rc, start_ms, n_refusals++));
     if (rc == -ENOSPC && stripe->queued_ms >= object->refused_ms) {
         object->refused_ms = clock_mono_ms();
     }

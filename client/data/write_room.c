@@ -1,19 +1,25 @@
 #include "client/data/write_room.h"
 
+#include <errno.h>
 #include <stdatomic.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/object/write_outage.h"
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 
 #include "client/data/file_types.h"
 #include "client/data/stripe_log.h"
 
-/* A credit is this part of the spare room, because other mounts take theirs. A
- * mount may always write CREDIT_MIN bytes between two queries. */
-#define CREDIT_PART 4u
-#define CREDIT_MIN  (UINT64_C(1) << 20)
+/* A credit is this part of the spare room, or of an object, because other
+ * mounts take theirs. A mount that has no valid credit may write BLIND_SIZE. */
+#define CREDIT_PART 16u
+#define CREDIT_MIN  (UINT64_C(256) << 10)
+#define BLIND_SIZE  (UINT64_C(1) << 20)
+
+/* The least room that a wait is for, and the unit of the floor's margin. */
+#define STEP_SIZE (UINT64_C(1) << 20)
 
 /* A credit lasts this long, plus so many times the duration of its query. An
  * unresponsive node then delays few writes. */
@@ -25,8 +31,21 @@
 #define POLL_MS_MAX 160
 #define WAIT_MS_MAX 60000
 
+/* A request goes to every shard, so it is repeated only at these intervals:
+ * while a shard is cleaning, and while the mount does not wait. */
+#define CLEANING_MS 250
+#define ASK_MS      1000
+
 /* How long garbage may take to return as free space. */
 #define GARBAGE_MS 1000
+
+/* A mount whose last wait has succeeded waits this long for dead bytes that the
+ * shards cannot free just now. Meanwhile they shrink their logs. */
+#define PATIENCE_MS 25000
+
+/* Other mounts may take the room first, but a disk may also refuse blocks
+ * although it reports free space. */
+#define RETRIES_MAX 3u
 
 /* After a wait in vain, refusals are final for at least this long. */
 #define FULL_MS 250
@@ -50,15 +69,32 @@ static struct write_credit *credit_of(const struct log_env *env)
                : NULL;
 }
 
-/* The room that writers leave: enough to empty any object, and for one more. */
-static uint64_t floor_of(const struct file_room *room)
+/* The room that writers leave: enough to empty any object, and a margin for the
+ * credits of other mounts and for the logs of the fullest node. */
+static uint64_t floor_of(const struct log_env *env,
+                         const struct file_room *room)
 {
-    return room->object_size + MAX(room->working_size, room->object_size);
+    return MAX(room->working_size, room->object_size) +
+           MAX(room->object_size, (2 + env->policy.k) * STEP_SIZE);
 }
 
-static uint64_t spare_of(const struct file_room *room)
+static uint64_t spare_of(const struct log_env *env,
+                         const struct file_room *room)
 {
-    return room->available - MIN(room->available, floor_of(room));
+    return room->available - MIN(room->available, floor_of(env, room));
+}
+
+static enum file_outlook ask(const struct log_env *env,
+                             uint64_t wanted,
+                             struct file_room *room)
+{
+    struct write_credit *credit = credit_of(env);
+    enum file_outlook outlook =
+        env->meta->reclaim(env->meta, env->policy.disk_class, wanted, room);
+
+    credit->working_size = room->working_size;
+    credit->asked_ms = clock_mono_ms();
+    return outlook;
 }
 
 /* Have the shards free space until `spare` bytes are free above the floor, or
@@ -68,32 +104,51 @@ static int64_t reclaim(const struct log_env *env,
                        uint64_t spare,
                        struct file_room *room)
 {
+    struct write_credit *credit = credit_of(env);
     struct file_meta *meta = env->meta;
     int64_t start_ms = clock_mono_ms();
+    int64_t patient_ms =
+        start_ms < credit->patient_until_ms ? start_ms + PATIENCE_MS : 0;
     struct backoff backoff = { .deadline_ms = start_ms + WAIT_MS_MAX,
                                .pause_ms = POLL_MS_MIN,
                                .pause_ms_max = POLL_MS_MAX };
+    enum file_outlook outlook = OUTLOOK_NONE;
     uint64_t most = room->available;
     int64_t progress_ms = 0;
 
-    while (spare_of(room) < spare) {
-        uint64_t wanted = floor_of(room) + 2 * spare - room->available;
-        enum file_outlook outlook =
-            meta->reclaim(meta, env->policy.disk_class, wanted, room);
+    while (spare_of(env, room) < spare) {
+        int64_t now_ms;
 
-        if (outlook == OUTLOOK_CLEANING) {
-            progress_ms = clock_mono_ms();
+        if (outlook != OUTLOOK_CLEANING ||
+            clock_mono_ms() >= credit->asked_ms + CLEANING_MS) {
+            outlook = ask(env,
+                          floor_of(env, room) + spare - room->available +
+                              MIN(spare, room->object_size),
+                          room);
         }
-        if (outlook == OUTLOOK_NONE ||
-            clock_mono_ms() >= MAX(start_ms, progress_ms) + GARBAGE_MS ||
-            backoff_wait(&backoff) != 0 ||
-            meta->measure_room(meta, &env->policy, room) != 0) {
+        now_ms = clock_mono_ms();
+        if (outlook == OUTLOOK_CLEANING) {
+            progress_ms = now_ms;
+            write_outage_forget_full(env->objio, env->policy.disk_class);
+        } else if ((outlook == OUTLOOK_NONE ||
+                    now_ms >= MAX(start_ms, progress_ms) + GARBAGE_MS) &&
+                   (room->working_size == 0 || now_ms >= patient_ms)) {
             break;
         }
-        if (room->available >= most + CREDIT_MIN / 2) {
+        if (backoff_wait(&backoff) != 0) {
+            break;
+        }
+        /* After a failure the figures stay, and the shards end the wait. */
+        (void)meta->measure_room(meta, &env->policy, room);
+        if (room->available >= most + STEP_SIZE / 2) {
             most = room->available;
             progress_ms = clock_mono_ms();
         }
+    }
+    if (spare_of(env, room) < spare) {
+        credit->patient_until_ms = 0;
+    } else if (progress_ms != 0) {
+        credit->patient_until_ms = progress_ms + WAIT_MS_MAX;
     }
     return progress_ms;
 }
@@ -104,35 +159,44 @@ static uint64_t obtain(const struct log_env *env,
                        void (*commit)(void *context),
                        void *context)
 {
+    const struct write_credit *credit = credit_of(env);
     struct file_meta *meta = env->meta;
+    uint64_t least = MAX(room->object_size / CREDIT_PART, CREDIT_MIN);
     uint64_t unstored = write_memory_used(env->memory);
     uint64_t spare;
 
     /* Objects from other writers may have the greatest size. */
     if (room->available < MIN(room->total / 4, 4 * (uint64_t)OBJECT_SIZE_MAX)) {
-        (void)meta->reclaim(meta, env->policy.disk_class, 0, room);
-    }
-    spare = spare_of(room) - MIN(spare_of(room), unstored);
-    if (spare < room->object_size / 2) {
-        commit(context);
-        if (meta->measure_room(meta, &env->policy, room) == 0) {
-            (void)reclaim(env, room->object_size / 2, room);
+        room->working_size = credit->working_size;
+        if (clock_mono_ms() >= credit->asked_ms + ASK_MS) {
+            (void)ask(env, 0, room);
         }
-        spare = spare_of(room);
     }
-    if (spare >= room->object_size / 2) {
-        return MAX(spare / CREDIT_PART, MIN(spare, room->object_size));
+    spare = spare_of(env, room) - MIN(spare_of(env, room), unstored);
+    if (spare < least) {
+        commit(context);
+        (void)meta->measure_room(meta, &env->policy, room);
+        (void)reclaim(env, MAX(room->object_size / 2, STEP_SIZE), room);
+        spare = spare_of(env, room);
+    }
+    if (spare >= least ||
+        (room->working_size > 0 && room->available >= STEP_SIZE)) {
+        return MAX(spare / CREDIT_PART, least);
     }
     /* The live data fills the cluster, or one node is full and is skipped. */
-    return room->available >= CREDIT_MIN
+    return room->available >= STEP_SIZE
                ? MIN(room->available / 2, room->object_size)
-               : room->object_size;
+               : MAX(room->object_size, BLIND_SIZE);
 }
 
 static bool is_covered(const struct write_credit *credit, uint64_t used)
 {
-    return used <= CREDIT_MIN ||
-           (used <= credit->size && clock_mono_ms() < credit->until_ms);
+    uint64_t size = credit->size;
+
+    if (used <= BLIND_SIZE) {
+        return size == 0 || used <= size;
+    }
+    return used <= size && clock_mono_ms() < credit->until_ms;
 }
 
 void write_room_admit(const struct log_env *env,
@@ -158,23 +222,34 @@ void write_room_admit(const struct log_env *env,
     took_ms = clock_mono_ms() - start_ms;
     if (rc == 0) {
         credit->object_size = room.object_size;
+        credit->size = obtain(env, &room, commit, context);
+    } else if (credit->size == 0) {
+        credit->size = OBJECT_SIZE_MAX;
     }
-    credit->size =
-        rc == 0 ? obtain(env, &room, commit, context) : OBJECT_SIZE_MAX;
     credit->until_ms = clock_mono_ms() + CREDIT_MS + CREDIT_QUERIES * took_ms;
     credit->used = length;
 }
 
+/* A narrower code takes more space, so it is the last resort. */
+static bool is_refusal(const struct log_env *env, int rc)
+{
+    return rc == -ENOSPC ||
+           (rc == -ERR_TOO_WIDE && !env->policy.is_spilled &&
+            write_outage_has_full(env->objio, env->policy.disk_class));
+}
+
 bool write_room_await(const struct log_env *env,
+                      int rc,
                       int64_t start_ms,
-                      bool is_first)
+                      unsigned n_retries)
 {
     struct write_credit *credit = credit_of(env);
+    bool is_early = n_retries < RETRIES_MAX;
     struct file_room room = { 0 };
     int64_t began_ms;
     int64_t now_ms;
 
-    if (credit == NULL) {
+    if (credit == NULL || !is_refusal(env, rc)) {
         return false;
     }
     LOCK_GUARD(&env->room->refusal_lock);
@@ -182,13 +257,14 @@ bool write_room_await(const struct log_env *env,
     if (began_ms < credit->full_until_ms) {
         return false;
     }
-    if (credit->freed_ms > start_ms && is_first) {
+    if (credit->freed_ms > start_ms && is_early) {
         return true; /* another thread has waited meanwhile */
     }
     credit->until_ms = 0;
     if (env->meta->measure_room(env->meta, &env->policy, &room) == 0 &&
-        (reclaim(env, CREDIT_MIN, &room) != 0 ||
-         (is_first && room.available >= env->stripe_length))) {
+        (reclaim(env, STEP_SIZE, &room) != 0 ||
+         (is_early && room.available >= env->stripe_length))) {
+        write_outage_forget_full(env->objio, env->policy.disk_class);
         credit->freed_ms = clock_mono_ms();
         return true;
     }
@@ -196,6 +272,17 @@ bool write_room_await(const struct log_env *env,
     credit->full_until_ms =
         now_ms + FULL_MS + 2 * MIN(now_ms - began_ms, GARBAGE_MS);
     return false;
+}
+
+void write_room_make(const struct log_env *env, uint64_t size)
+{
+    struct file_room room = { 0 };
+
+    if (credit_of(env) != NULL &&
+        env->meta->measure_room(env->meta, &env->policy, &room) == 0 &&
+        size < room.total) {
+        (void)reclaim(env, size, &room);
+    }
 }
 
 uint64_t write_room_object_size(const struct log_env *env)

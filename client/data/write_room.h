@@ -24,7 +24,10 @@ struct write_credit {
     _Atomic int64_t until_ms HINT;     /* others may have taken the room then */
     _Atomic uint64_t object_size HINT; /* 0: unknown */
     _Atomic int64_t freed_ms HINT; /* end of the last wait after a refusal */
-    _Atomic int64_t full_until_ms HINT; /* no such wait begins earlier */
+    _Atomic int64_t full_until_ms HINT;    /* no such wait begins earlier */
+    _Atomic int64_t asked_ms HINT;         /* the last reply of the shards */
+    _Atomic uint64_t working_size HINT;    /* of that reply */
+    _Atomic int64_t patient_until_ms HINT; /* see PATIENCE_MS */
 };
 
 /* All members are private. */
@@ -44,12 +47,18 @@ void write_room_admit(const struct log_env *env,
                       void (*commit)(void *context),
                       void *context);
 
-/* The nodes have refused a stripe whose attempt began at `start_ms`. Wait while
- * the shards free space, and return whether to try again. A first attempt is
- * also repeated if there is room by now. */
+/* An attempt to store a stripe began at `start_ms`, and has returned `rc`. If
+ * full nodes have refused it or demand a narrower code, wait while the shards
+ * free space. Returns whether to try again. `n_retries` have preceded it; the
+ * first few attempts are also repeated if there is room by now. */
 bool write_room_await(const struct log_env *env,
+                      int rc,
                       int64_t start_ms,
-                      bool is_first);
+                      unsigned n_retries);
+
+/* Wait while the shards free space, until `size` bytes are free above the room
+ * that writers leave, for up to a minute. */
+void write_room_make(const struct log_env *env, uint64_t size);
 
 /* The size at which an object should end. */
 uint64_t write_room_object_size(const struct log_env *env);

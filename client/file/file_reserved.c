@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "client/data/write_room.h"
+#include "client/file/file_store.h"
 #include "client/file/file_view.h"
 
 /* Filling ranges changes none of these figures. */
@@ -143,4 +145,16 @@ int file_set_ranges(struct file *file,
     }
     view->ranges.attr = rc == 0 ? *attr : (struct file_attr){ .size = 0 };
     return rc;
+}
+
+void file_store_make_room(struct file_store *store,
+                          uint32_t policy,
+                          uint64_t size)
+{
+    const struct log_env *env =
+        file_store_env(store, file_store_resolve(store, policy));
+
+    if (env != NULL) {
+        write_room_make(env, size);
+    }
 }

@@ -39,7 +39,8 @@ static int count_needed(struct fs_file *handle,
 }
 
 /* Data that fills a reservation takes its space twice until it is committed. So
- * commit it, and wait while the room grows. Errors: -ENOSPC, -EINTR */
+ * commit it, have dead bytes freed, and wait while the room grows.
+ * Errors: -ENOSPC, -EINTR */
 static int await_room(struct client *client,
                       uint32_t policy,
                       uint64_t size,
@@ -52,6 +53,7 @@ static int await_room(struct client *client,
     if (file_store_commit(client->files, UINT32_MAX) == -EINTR) {
         return -EINTR;
     }
+    file_store_make_room(client->files, policy, size);
     for (unsigned i = 0;
          i < WAITS_MAX && room < size && (i == 0 || room > before); i++) {
         if (backoff_wait(&backoff) != 0 ||

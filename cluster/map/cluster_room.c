@@ -8,9 +8,18 @@
 #define QUERY_MS 500
 
 /* An object takes at most this part of the capacity, in whole steps of the
- * largest stripe. */
+ * largest stripe, or else of an ordinary one. */
 #define OBJECT_PART 128u
-#define OBJECT_STEP (UINT64_C(4) << 20)
+#define LARGE_STEP  (UINT64_C(4) << 20)
+#define SMALL_STEP  (UINT64_C(1) << 20)
+
+static uint64_t choose_object_size(uint64_t total)
+{
+    uint64_t size = MIN(total / OBJECT_PART, OBJECT_SIZE_MAX);
+    uint64_t step = size >= LARGE_STEP ? LARGE_STEP : SMALL_STEP;
+
+    return MAX(size / step, 1) * step;
+}
 
 int cluster_room_query(struct rpc_client *rpc,
                        const struct cluster_map *map,
@@ -31,8 +40,7 @@ int cluster_room_query(struct rpc_client *rpc,
         cluster_space_sum(&space, &code, &room.total, &room.available);
     }
     cluster_space_clear(&space);
-    room.object_size = MIN(room.total / OBJECT_PART, OBJECT_SIZE_MAX);
-    room.object_size = MAX(room.object_size / OBJECT_STEP, 1) * OBJECT_STEP;
+    room.object_size = choose_object_size(room.total);
     *ret_room = room;
     return rc == 0 && room.total == 0 ? -ENODATA : rc;
 }

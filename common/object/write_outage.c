@@ -390,6 +390,27 @@ void write_outage_fit(struct objio *objio, struct objio_policy *policy)
     }
 }
 
+bool write_outage_has_full(struct objio *objio, uint32_t disk_class)
+{
+    const struct write_outage *outage = outage_of(objio, disk_class);
+
+    LOCK_GUARD(&objio->outage_lock);
+    return outage->n_needed != 0 && outage->nodes.faults.full != 0;
+}
+
+void write_outage_forget_full(struct objio *objio, uint32_t disk_class)
+{
+    struct write_outage *outage = outage_of(objio, disk_class);
+
+    LOCK_GUARD(&objio->outage_lock);
+    if (outage->n_needed != 0 && outage->nodes.faults.full != 0) {
+        struct outage_nodes nodes = outage->nodes;
+
+        nodes.faults.full = 0;
+        update_locked(objio, outage, &nodes, clock_mono_ms());
+    }
+}
+
 /* Returns the ids of the nodes in `mask`, within `text`. */
 static const char *print_nodes(const struct outage_nodes *nodes,
                                uint32_t mask,

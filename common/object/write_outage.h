@@ -64,6 +64,13 @@ void write_outage_allow_narrowing(struct objio *objio, bool is_allowed);
 /* Replace `*policy` by the narrower one that new objects need now, if any. */
 void write_outage_fit(struct objio *objio, struct objio_policy *policy);
 
+/* Whether full nodes contribute to an outage of the class. */
+bool write_outage_has_full(struct objio *objio, uint32_t disk_class);
+
+/* Space is being freed on the nodes of the class, so count the full ones as
+ * takers until they refuse a block again. */
+void write_outage_forget_full(struct objio *objio, uint32_t disk_class);
+
 enum write_outage_effect {
     OUTAGE_NONE,    /* there are enough takers for the policy */
     OUTAGE_NARROWS, /* only for a narrower code, which is allowed */

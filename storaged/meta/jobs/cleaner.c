@@ -46,9 +46,15 @@
 #define RESERVE_PART 512u
 
 /* After a failure. A copy that some nodes refuse leaves garbage on the others,
- * so the pause grows while that lasts. Writers wait only for the shortest. */
-#define BACK_OFF_MS     5000
-#define BACK_OFF_MS_MAX 600000
+ * so the pause grows while that lasts. Another copy may only have taken the
+ * room for a moment, so waiting writers sit out the first pauses. */
+#define BACK_OFF_MS_MIN     125
+#define BACK_OFF_MS_BRIEF   500
+#define BACK_OFF_MS_AWAITED 5000
+#define BACK_OFF_MS_MAX     600000
+
+/* A writer that is short of room sends requests more often than this. */
+#define STEERED_MS 15000
 
 /* How long unreadable data is skipped. */
 #define UNREADABLE_MS ((int64_t)600 * 1000)
@@ -76,6 +82,8 @@ struct cleaner {
     int64_t survey_ms;         /* its duration */
     uint64_t surveyed_applied; /* shard_applied() at its start */
     struct known_room rooms[DISK_CLASSES];
+    uint32_t requested_class; /* of the last MakeRoomRequest */
+    int64_t steered_until_ms;
 
     uint64_t live_max;   /* since the last failure, larger objects are left */
     int64_t failed_ms;   /* the time of that failure */
@@ -223,13 +231,14 @@ static void back_off(struct cleaner *cleaner, int rc, uint64_t live_max)
     cleaner->live_max = live_max;
     cleaner->failed_ms = clock_mono_ms();
     cleaner->back_off_ms =
-        backoff_next(cleaner->back_off_ms, BACK_OFF_MS, BACK_OFF_MS_MAX);
+        backoff_next(cleaner->back_off_ms, BACK_OFF_MS_MIN, BACK_OFF_MS_MAX);
 }
 
 static uint64_t live_limit(const struct cleaner *cleaner, bool is_awaited)
 {
-    int64_t pause_ms = is_awaited ? MIN(cleaner->back_off_ms, BACK_OFF_MS)
-                                  : cleaner->back_off_ms;
+    int64_t pause_ms = is_awaited
+                           ? MIN(cleaner->back_off_ms, BACK_OFF_MS_AWAITED)
+                           : cleaner->back_off_ms;
 
     return clock_mono_ms() < cleaner->failed_ms + pause_ms ? cleaner->live_max
                                                            : UINT64_MAX;
@@ -295,15 +304,14 @@ static void survey(struct cleaner *cleaner, int64_t pause_factor)
     }
 }
 
-/* The room on the disks that hold the victim. */
-static const struct cluster_room *room_for(struct cleaner *cleaner,
-                                           const struct victim *victim)
+static const struct cluster_room *room_of(struct cleaner *cleaner,
+                                          uint32_t disk_class)
 {
     struct objio_policy policy = cleaner->map->policy;
     int64_t now_ms = clock_mono_ms();
     struct known_room *known;
 
-    policy.disk_class = (uint8_t)object_id_class(&victim->object.id);
+    policy.disk_class = (uint8_t)disk_class;
     known = &cleaner->rooms[policy.disk_class];
     if (now_ms >= known->until_ms) {
         int rc = cluster_room_query(cleaner->job.host->rpc, cleaner->map,
@@ -316,6 +324,12 @@ static const struct cluster_room *room_for(struct cleaner *cleaner,
                          (int64_t)(1 + cleaner->map->n_nodes / ROOM_NODES);
     }
     return &known->room;
+}
+
+static const struct cluster_room *room_for(struct cleaner *cleaner,
+                                           const struct victim *victim)
+{
+    return room_of(cleaner, object_id_class(&victim->object.id));
 }
 
 static bool is_worthwhile(struct cleaner *cleaner, const struct victim *victim)
@@ -464,6 +478,21 @@ static Gabion__MakeRoomReply describe(struct cleaner *cleaner,
     return reply;
 }
 
+/* Whether to leave it to the writers which shard cleans, because the copies of
+ * all shards would not fit at once. */
+static bool is_steered(struct cleaner *cleaner)
+{
+    const struct cluster_room *room;
+
+    if (clock_mono_ms() >= cleaner->steered_until_ms) {
+        return false;
+    }
+    room = room_of(cleaner, cleaner->requested_class);
+    return room->total > 0 &&
+           room->object_size * cleaner->map->n_shards >
+               room->available / 2 + room->total / RESERVE_PART;
+}
+
 /* Reply to the waiting requests, and return the greatest need among them. */
 static struct need answer(struct cleaner *cleaner)
 {
@@ -481,6 +510,8 @@ static struct need answer(struct cleaner *cleaner)
         uint32_t disk_class = request->disk_class % DISK_CLASSES;
         Gabion__MakeRoomReply reply = describe(cleaner, disk_class);
 
+        cleaner->requested_class = disk_class;
+        cleaner->steered_until_ms = clock_mono_ms() + STEERED_MS;
         /* The writer would give up, but a copy may have taken the room only
          * for a moment. */
         if (reply.worth == 0 && reply.working_size > 0 && i == 0) {
@@ -490,7 +521,9 @@ static struct need answer(struct cleaner *cleaner)
         if (reply.worth > 0 && request->wanted > need.wanted) {
             need = (struct need){ disk_class, request->wanted };
         }
-        reply.has_garbage = has_garbage;
+        reply.has_garbage =
+            has_garbage || (cleaner->back_off_ms <= BACK_OFF_MS_BRIEF &&
+                            live_limit(cleaner, true) != UINT64_MAX);
         reply.is_cleaning = need.wanted > 0;
         (void)pthread_mutex_lock(&cleaner->job.lock);
         cleaner->outlook = reply;
@@ -527,10 +560,10 @@ static int64_t cleaner_step(void *context)
     if (need.wanted > 0) {
         (void)empty_victims(cleaner, &need);
     } else if (now_ms >= cleaner->look_ms) {
-        bool has_more =
-            may_work(cleaner) && ((live_limit(cleaner, false) == UINT64_MAX &&
-                                   empty_sparse(cleaner)) ||
-                                  empty_victims(cleaner, &need));
+        bool has_more = may_work(cleaner) && !is_steered(cleaner) &&
+                        ((live_limit(cleaner, false) == UINT64_MAX &&
+                          empty_sparse(cleaner)) ||
+                         empty_victims(cleaner, &need));
 
         cleaner->look_ms = has_more ? 0 : clock_mono_ms() + LOOK_MS;
     }

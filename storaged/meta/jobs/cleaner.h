@@ -9,8 +9,9 @@
  *   a writer waits        a 64th; see MakeRoomRequest in reclaim.proto
  *
  * In the last three cases the best objects come first (victims.h), and their
- * garbage is collected before more is copied. With rewrite_after = 0 no object
- * is emptied.
+ * garbage is collected before more is copied. While writers are active and the
+ * copies of all shards would not fit at once, only the last case applies. With
+ * rewrite_after = 0 no object is emptied.
  *
  * It works only while this replica is the leader. After a crash, the next
  * leader finds the same work (extent_mover.h). */

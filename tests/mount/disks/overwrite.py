@@ -1,6 +1,6 @@
 """overwrite.py FILE MIB PIECE-KIB TIMES: overwrite random pieces of a file of MIB MiB, TIMES times
 its size in all. With TIMES 0 it fills the file instead. Each 4 KiB holds its own number and that of
-the write; the latter are kept in $GABION_TEST_WORK/generations. 'overwrite.py FILE' verifies them.
+the write; the latter are kept in $GABION_TEST_WORK. 'overwrite.py FILE' verifies them.
 """
 import array
 import os
@@ -11,7 +11,7 @@ from pathlib import Path
 
 PAGE = 4096
 PADDING = random.Random(0).randbytes(PAGE - 8)
-RECORD = Path(os.environ["GABION_TEST_WORK"], "generations")
+RECORD = Path(os.environ["GABION_TEST_WORK"], "generations-" + Path(sys.argv[1]).name)
 
 
 def page(index, generation):
@@ -32,7 +32,7 @@ def verify(path):
 def write(path, mib, piece_kib, times):
     n_pages, per_piece = int(mib) * 256, int(piece_kib) // 4
     n_pieces = n_pages // per_piece
-    rng = random.Random(os.environ.get("SEED", "1") + piece_kib)
+    rng = random.Random(os.environ.get("SEED", "1") + piece_kib + RECORD.name)
     generations = load() if float(times) else array.array("I", [0] * n_pages)
     pieces = [rng.randrange(n_pieces) for _ in range(int(n_pieces * float(times)))]
     fd = os.open(path, os.O_WRONLY | os.O_CREAT)
