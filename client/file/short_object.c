@@ -4,7 +4,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
+
 #include "client/data/log_env.h"
+#include "client/data/write_room.h"
 #include "client/file/file_store.h"
 
 /* Short objects may hold this fraction of cache_size, which is a third of the
@@ -82,6 +85,23 @@ int short_object_append(struct short_object *object,
     return rc;
 }
 
+static int put_stripe(const struct log_env *env,
+                      struct object_writer *writer,
+                      uint32_t index,
+                      struct buf *buf,
+                      size_t length)
+{
+    unsigned n_retries = 0;
+    int64_t start_ms;
+    int rc;
+
+    do {
+        start_ms = clock_mono_ms();
+        rc = object_writer_put(writer, index, buf, length);
+    } while (rc != 0 && write_room_await(env, rc, start_ms, n_retries++));
+    return rc;
+}
+
 /* For another code than the buffer was made for. Its parity might not fit, or
  * overwrite the data of the next stripe. */
 static int put_in_parts(const struct short_object *object,
@@ -99,8 +119,8 @@ static int put_in_parts(const struct short_object *object,
             return -ENOMEM;
         }
         memcpy(buf->data, object->buf->data + at, length);
-        rc = object_writer_put(writer, (uint32_t)(at / env->stripe_length), buf,
-                               length);
+        rc = put_stripe(env, writer, (uint32_t)(at / env->stripe_length), buf,
+                        length);
         buf_unref(buf);
     }
     return rc;
@@ -126,7 +146,7 @@ static int store_in(const struct short_object *object,
     ret_info->unit = object_writer_unit(writer);
     rc = env != file_store_env(object->store, object->resolved)
              ? put_in_parts(object, env, writer)
-             : object_writer_put(writer, 0, object->buf, object->size);
+             : put_stripe(env, writer, 0, object->buf, object->size);
     if (rc == 0) {
         rc = object_writer_sync(writer);
     }

@@ -33,7 +33,7 @@ mount_tests = {
   'disks': {
     'mount': {
       'classes': 25, 'dead_disk': 20, 'disk': 35, 'full': 20, 'full_mapping': 10, 'full_status': 15,
-      'overwrite': 50, 'tiers': 90,
+      'dead_before_narrow': 15, 'overwrite': 50, 'tiers': 90,
     },
     'extended': {'disks': 30, 'replace_disks': 15, 'service_disks': 20, 'slow_disk': 25},
     'long': {'tier_pressure': 80},
