@@ -351,8 +351,8 @@ static int decide(const struct object_writer *writer,
         outage->is_blocking = false;
         return is_steady_locked(outage) ? -ERR_TOO_WIDE : 0;
     case SHORTAGE_OF_SPACE:
-        outage->is_blocking = !is_soft;
-        return is_soft && was_refused &&
+        outage->is_blocking = !is_soft && outage->nodes.faults.down != 0;
+        return !outage->is_blocking && was_refused &&
                        (has_timed_out || is_steady_locked(outage))
                    ? -ENOSPC
                    : 0;
