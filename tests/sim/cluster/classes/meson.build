@@ -1,1 +1,1 @@
-sim_sources += files('classes.c', 'moves.c', 'room.c', 'user.c')
+sim_sources += files('accounts.c', 'classes.c', 'full.c', 'mishaps.c', 'moves.c', 'pieces.c', 'room.c', 'user.c')

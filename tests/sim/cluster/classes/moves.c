@@ -1,7 +1,8 @@
 /* A cluster has three SSDs and three hard disks. In each round a user stores an
  * image and many clones of it, perhaps while two nodes are down, and perhaps
  * takes a snapshot or a backup. Another program then takes nearly all of the
- * free space, the nodes return, and the data is told to move.
+ * free space, the nodes return, and the data is told to move. Nodes fail while
+ * it does (mishaps.h).
  *
  * No write of the user may fail meanwhile, because the user needs far less than
  * is left. The clones must stay shared. */
@@ -17,6 +18,7 @@
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/audit/churn.h"
 #include "tests/sim/cluster/audit/verdict.h"
+#include "tests/sim/cluster/classes/mishaps.h"
 
 #define PERCENT 4u
 
@@ -124,12 +126,15 @@ static void verify_files(struct rng *rng)
 
 static void write_letters(struct rng *rng)
 {
+    mishaps_release();
     for (unsigned i = 0; i < N_LETTERS; i++) {
+        mishaps_note_work();
         if (!churn_store(user, "/letter", LETTER_SIZE, rng)) {
             sim_fail("background move makes a write fail", "letter %u", i);
         }
         thread_sleep(rng_scale(rng, SECOND, 4 * SECOND));
     }
+    mishaps_hold();
 }
 
 /* limits.md: each shard that moves clones makes a copy for its own. Besides,
@@ -293,6 +298,7 @@ void moves_scenario_run(void)
     (void)gabion_require(SETTLE_NS, "node class 4 5 6 hdd");
     mounts_set_seeds(sim_cluster.seeds);
     user = start_user("user");
+    mishaps_start();
     for (unsigned i = 0; i < N_ROUNDS; i++) {
         run_round(i, &rng);
     }

@@ -7,6 +7,7 @@
 
 #include "tests/sim/cluster/admin/scenario.h"
 #include "tests/sim/cluster/classes/classes.h"
+#include "tests/sim/cluster/classes/full.h"
 #include "tests/sim/cluster/classes/moves.h"
 #include "tests/sim/cluster/conduct/calm.h"
 #include "tests/sim/cluster/os/image.h"
@@ -82,6 +83,8 @@ static void run(void *context)
         scale_run();
     } else if (moves_are_chosen()) {
         moves_scenario_run();
+    } else if (full_is_chosen()) {
+        full_scenario_run();
     } else if (server_is_chosen()) {
         server_scenario_run();
     } else if (classes_are_chosen()) {

@@ -4,7 +4,8 @@
 Each patch in this folder undoes the fix of one. The patched files are compiled apart from the
 working tree, and linked into another image, on which ordinary seeds run. A failure counts only if
 its seed passes without the patch. If the patch has lines "Check: NAME", it must also be of one of
-those checks, because any change of timing may bring out another fault.
+those checks, because any change of timing may bring out another fault. A line "Set: NAME=NUMBER"
+selects the scenario that can find it.
 
 At least eight in ten faults must be found.
 """
@@ -65,9 +66,11 @@ def main() -> bool:
     build = Build(args.build)
 
     def search(name: str) -> bool:
-        checks = re.findall(r"^Check: (.*)", (HERE / f"{name}.patch").read_text(), re.M)
+        patch = (HERE / f"{name}.patch").read_text()
+        checks = re.findall(r"^Check: (.*)", patch, re.M)
+        choices = re.findall(r"^Set: (.*)", patch, re.M) + args.set
         return is_found(build, build.make_image(f"undone/{name}", texts[name]), args.first,
-                        args.seconds, [f"--set={choice}" for choice in args.set], checks)
+                        args.seconds, [f"--set={choice}" for choice in choices], checks)
 
     with ThreadPoolExecutor(args.jobs) as pool:
         n_found = sum(pool.map(search, texts))

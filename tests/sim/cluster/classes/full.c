@@ -1,0 +1,372 @@
+/* Another program leaves a cluster a few dozen MiB, and files take 60 to 85 %
+ * of that. A user overwrites, clones, preallocates and removes them, and now
+ * and then writes until the cluster is full. A snapshot, the trash or a backup
+ * may keep old data, and some clusters have two tiers. Nodes fail all the time
+ * (mishaps.h).
+ *
+ * The only error is ENOSPC, and the accounts must explain it (accounts.h). */
+#include "tests/sim/cluster/classes/full.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "tests/sim/cluster/admin/administrator.h"
+#include "tests/sim/cluster/admin/backups.h"
+#include "tests/sim/cluster/admin/cluster.h"
+#include "tests/sim/cluster/admin/scenario.h"
+#include "tests/sim/cluster/classes/accounts.h"
+#include "tests/sim/cluster/classes/mishaps.h"
+#include "tests/sim/cluster/classes/pieces.h"
+#include "tests/sim/cluster/disk/disk.h"
+#include "tests/sim/cluster/run/lane.h"
+
+#define PERCENT 4u
+
+#define MIB        (UINT64_C(1) << 20)
+#define MIB_PIECES ((unsigned)(MIB / PIECE_SIZE))
+
+/* Without parity. Objects have their smallest size in such a cluster. */
+#define CAPACITY (960 * MIB)
+
+/* A hot tier is full with less than this on a node. */
+#define HEADROOM (16 * MIB)
+
+#define GAP_NS   SECOND
+#define STEPS_NS (50 * SECOND)
+#define STEP_NS  (1800 * SECOND)
+
+#define RUNS_MAX 128u
+
+#define TIERS "ec:2+1,ssd --cold ec:2+1,hdd --after 30d"
+
+/* The files before these are overwritten. */
+enum {
+    GRANTED = N_FILES - 2,
+    FLOOD,
+};
+
+static bool has_tiers;
+static bool has_trash;
+static bool has_snapshot;
+static uint64_t room;   /* for data, at first */
+static uint64_t target; /* for the files */
+
+/* ---------------------------------------------------------- keeping old data
+ */
+
+static void delete_snapshot(void)
+{
+    if (has_snapshot) {
+        (void)gabion_require(SETTLE_NS, "snapshot delete /d@s");
+        pieces_set_snapshot(has_snapshot = false);
+    }
+}
+
+static void release_all(void)
+{
+    mishaps_hold();
+    delete_snapshot();
+    if (has_trash) {
+        (void)gabion_require(SETTLE_NS, "trash empty /d");
+    }
+    backups_release();
+    accounts_await_release();
+    mishaps_release();
+}
+
+static void toggle_snapshot(struct rng *rng)
+{
+    (void)rng;
+    mishaps_hold();
+    if (has_snapshot) {
+        delete_snapshot();
+    } else if (choose_flag("full.snapshots", 60)) {
+        const struct process *command =
+            gabion_run(SETTLE_NS, "snapshot create /d s");
+
+        /* snapshots.md: "`create` also fails if the cluster is full". */
+        if (command->status != 0 &&
+            strstr(command->last_error, "cluster is full") == NULL) {
+            sim_fail("gabion snapshot fails", "%s", command->last_error);
+        }
+        pieces_set_snapshot(has_snapshot = command->status == 0);
+    }
+    mishaps_release();
+}
+
+static void take_backup(struct rng *rng)
+{
+    if (choose_flag("full.backups", 25)) {
+        (void)backups_attempt(rng);
+    }
+}
+
+/* ------------------------------------------------------------------ writing */
+
+/* Returns false if the write was refused, and rightly. */
+static bool write_runs(unsigned file,
+                       const struct run *runs,
+                       size_t n_runs,
+                       struct rng *rng)
+{
+    int64_t begin_ns = now_ns();
+    uint64_t size = 0;
+
+    if (pieces_write(file, runs, n_runs, rng)) {
+        report_count("full.stored%s", file == GRANTED ? "_granted" : "");
+        return true;
+    }
+    for (size_t i = 0; i < n_runs; i++) {
+        size += (uint64_t)runs[i].length * PIECE_SIZE;
+    }
+    accounts_check_refusal(file == GRANTED ? NEED_GRANTED : NEED_BLOCKS, size,
+                           begin_ns);
+    return false;
+}
+
+static bool append(unsigned file, struct rng *rng)
+{
+    const struct run run = { pieces_length(file),
+                             (unsigned)rng_scale(rng, MIB_PIECES / 2,
+                                                 3 * (int64_t)MIB_PIECES) };
+
+    return write_runs(file, &run, 1, rng);
+}
+
+/* Write some of the pieces that are only preallocated. */
+static void fill_grant(struct rng *rng)
+{
+    unsigned length = (unsigned)rng_scale(rng, 4, MIB_PIECES);
+    unsigned end = pieces_length(GRANTED);
+    struct run runs[RUNS_MAX];
+    size_t n = 0;
+
+    for (unsigned i = 0; i < end && n < RUNS_MAX; i++) {
+        struct run run = { i, 0 };
+
+        while (i < end && run.length < length &&
+               !pieces_is_written(GRANTED, i)) {
+            run.length++;
+            i++;
+        }
+        if (run.length > 0 && rng_one_in(rng, 2)) {
+            runs[n++] = run;
+        }
+    }
+    if (n > 0 && !write_runs(GRANTED, runs, n, rng)) {
+        pieces_remove(GRANTED);
+    }
+}
+
+/* The preallocated range must take data while the cluster is still full. */
+static void give_up(unsigned file, struct rng *rng)
+{
+    if (pieces_length(GRANTED) > 0) {
+        thread_sleep(rng_scale(rng, 10 * MILLISECOND, 3 * SECOND));
+        fill_grant(rng);
+    }
+    pieces_remove(file);
+    release_all();
+}
+
+static unsigned pick_file(struct rng *rng)
+{
+    return (unsigned)rng_below(rng, GRANTED);
+}
+
+static void grow(struct rng *rng)
+{
+    for (;;) {
+        const struct piece_sums sums = pieces_sum();
+        unsigned file = pick_file(rng);
+
+        if (sums.distinct + sums.unwritten + 2 * MIB > target) {
+            return;
+        }
+        if (!append(file, rng)) {
+            give_up(file, rng);
+            return;
+        }
+    }
+}
+
+static void overwrite_file(struct rng *rng)
+{
+    unsigned file = pick_file(rng);
+    unsigned end = pieces_length(file);
+    unsigned length = (unsigned)rng_scale(rng, 1, MIB_PIECES);
+    unsigned sum =
+        (unsigned)rng_scale(rng, MIB_PIECES / 2, 2 * (int64_t)MIB_PIECES);
+    struct run runs[RUNS_MAX];
+    size_t n = MIN(howmany(MIN(sum, end / 2), length), RUNS_MAX);
+
+    length = MIN(length, end);
+    for (size_t i = 0; i < n; i++) {
+        runs[i] =
+            (struct run){ (unsigned)rng_below(rng, end - length + 1), length };
+    }
+    if (n > 0 && !write_runs(file, runs, n, rng)) {
+        give_up(file, rng);
+    }
+}
+
+/* A burst leaves the cleaner no time to work unasked. */
+static void overwrite(struct rng *rng)
+{
+    for (int64_t n = rng_scale(rng, 1, 8); n > 0; n--) {
+        overwrite_file(rng);
+    }
+}
+
+static void preallocate(struct rng *rng)
+{
+    unsigned length =
+        (unsigned)rng_scale(rng, MIB_PIECES, 6 * (int64_t)MIB_PIECES);
+    int64_t begin_ns;
+
+    pieces_remove(GRANTED);
+    accounts_note_grant();
+    begin_ns = now_ns();
+    if (!pieces_preallocate(GRANTED, length, rng)) {
+        accounts_check_refusal(NEED_GRANT, (uint64_t)length * PIECE_SIZE,
+                               begin_ns);
+        pieces_remove(GRANTED);
+    }
+}
+
+static void flood(struct rng *rng)
+{
+    if (rng_one_in(rng, 2)) {
+        preallocate(rng);
+    }
+    while (append(FLOOD, rng)) {
+        if ((uint64_t)pieces_length(FLOOD) * PIECE_SIZE > 3 * room / 2) {
+            sim_fail("more is stored than fits", "%u pieces",
+                     pieces_length(FLOOD));
+        }
+    }
+    give_up(FLOOD, rng);
+}
+
+static void clone_file(struct rng *rng)
+{
+    unsigned file = pick_file(rng);
+    unsigned original = pick_file(rng);
+    int64_t begin_ns;
+
+    pieces_remove(file);
+    begin_ns = now_ns();
+    if (pieces_length(original) > 0 && !pieces_clone(file, original, rng)) {
+        accounts_check_refusal(NEED_BLOCKS, 0, begin_ns);
+        give_up(file, rng);
+    }
+}
+
+static void move_or_count(struct rng *rng)
+{
+    if (has_tiers && rng_one_in(rng, 2)) {
+        (void)gabion_run(SETTLE_NS, "tier /d --%s",
+                         rng_one_in(rng, 2) ? "hot" : "cold");
+    } else {
+        accounts_check_sums();
+    }
+}
+
+/* ------------------------------------------------------------------ the run */
+
+static void form_cluster(void)
+{
+    unsigned n = has_tiers ? 6 : (unsigned)choose("full.nodes", 3, 6);
+    unsigned m = n == 3 ? 1 : 2;
+    unsigned k = has_tiers ? 2 : n - m;
+    uint64_t capacity = CAPACITY / k;
+    struct layout layout = { has_tiers ? 2 : 1, k, 0, capacity / 100 };
+
+    /* Tiny segments and blocks leave parts of pages unused, which a node frees
+     * only in sealed segments, and not when a writer waits. */
+    choice_preset("limit.segment_size.shrinks", 0);
+    choice_preset("shape.unit_shift", choose("full.unit_shift", 4, 6));
+    choice_preset("shape.m", m);
+    choice_preset("shape.k", n - m);
+    cluster_form_plain(n, capacity);
+    layout.min_write = has_tiers ? 3 : sim_cluster.min_write;
+    accounts_init(layout);
+    (void)gabion_require(SETTLE_NS, "config set dead_after 1h");
+    pieces_start();
+    if (has_tiers) {
+        (void)gabion_require(SETTLE_NS, "node class 1 2 3 ssd");
+        (void)gabion_require(SETTLE_NS, "node class 4 5 6 hdd");
+        (void)gabion_require(SETTLE_NS, "policy /d " TIERS);
+    }
+    if (has_trash) {
+        (void)gabion_require(SETTLE_NS, "trash set /d --keep 1d");
+    }
+    room = (uint64_t)choose("full.room_mib", 32, 56) * MIB;
+    for (unsigned i = 0; i < n; i++) {
+        disk_leave(sim_cluster.nodes[i].disk,
+                   layout.reserve + (has_tiers && i < 3 ? HEADROOM + 4 * MIB
+                                                        : room / layout.k));
+    }
+    room += has_tiers ? (HEADROOM + 4 * MIB) * layout.k : 0;
+    target = room / 100 * (uint64_t)choose("full.percent", 60, 85);
+}
+
+static void fail_step(void *context)
+{
+    (void)context;
+    sim_fail("step in a full cluster does not end", "after %d s",
+             (int)(STEP_NS / SECOND));
+}
+
+static void renew_bound(void)
+{
+    static struct timer bound = { .fire = fail_step };
+
+    timer_cancel(&bound);
+    timer_set(&bound, now_ns() + STEP_NS);
+}
+
+bool full_is_chosen(void)
+{
+    return choose_flag("run.full",
+                       scenario_is_requested() || choices_are_overridden("run.")
+                           ? 0
+                           : PERCENT);
+}
+
+void full_scenario_run(void)
+{
+    static void (*const steps[])(struct rng * rng) = {
+        overwrite,   overwrite,     overwrite,       overwrite,  overwrite,
+        overwrite,   overwrite,     overwrite,       grow,       grow,
+        preallocate, preallocate,   fill_grant,      clone_file, flood,
+        take_backup, move_or_count, toggle_snapshot,
+    };
+    struct rng rng = rng_named("full", 0);
+    struct lane *lane;
+
+    has_tiers = choose_flag("full.tiers", 15);
+    has_trash = choose_flag("full.trash", 25);
+    renew_bound();
+    form_cluster();
+    grow(&rng);
+    mishaps_start();
+    mishaps_release();
+    lane = lane_new("full", GAP_NS, now_ns() + STEPS_NS);
+    while (lane_next(lane, &rng)) {
+        renew_bound();
+        PICK(&rng, steps)(&rng);
+    }
+    mishaps_hold();
+    renew_bound();
+    accounts_check_sums();
+    if (choose_flag("full.rests", 15)) {
+        accounts_await_clean();
+    }
+    pieces_verify();
+    for (unsigned i = 0; i < N_FILES; i++) {
+        pieces_remove(i);
+    }
+    release_all();
+    accounts_await_empty();
+}
