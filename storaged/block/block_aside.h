@@ -1,6 +1,6 @@
-/* The space that a block store keeps free for preallocated ranges. The sizes are
- * saved in the index, so they are in force from the first put after a restart.
- * Thread-safe, unless noted. */
+/* The space that a block store keeps free for preallocated ranges. The sizes
+ * are saved in the index, so they are in force from the first put after a
+ * restart. Thread-safe, unless noted. */
 #pragma once
 
 #include "storaged/block/block_store.h"
@@ -17,8 +17,8 @@ MUST_CHECK int block_aside_set(struct block_store *store,
                                struct set_aside_request request,
                                struct block_aside_result *ret_result);
 
-/* Restore the saved sizes, before the flusher starts. Any request replaces them.
- * Errors: those of block_store_get_variables() */
+/* Restore the saved sizes, before the flusher starts. Any request replaces
+ * them. Errors: those of block_store_get_variables() */
 MUST_CHECK int block_aside_load(struct block_store *store);
 
 /* For the flusher: write the sizes to the index if they have changed.

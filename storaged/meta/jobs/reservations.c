@@ -64,7 +64,7 @@ struct reservations {
     size_t n_claims;
     struct target *targets; /* owned: of the last round, by node */
     size_t n_targets;
-    bool has_shares; /* any of `targets` may have one */
+    bool has_shares;  /* any of `targets` may have one */
     uint64_t term;    /* in which `targets` were called */
     uint64_t serial;  /* of the last round */
     int64_t next_ms;  /* only a request causes an earlier round */
@@ -158,8 +158,8 @@ static bool is_due(struct reservations *state, struct target *target)
     uint64_t size = state->has_shares ? sum_on_filesystem(state, target) : 0;
     uint64_t instance =
         instance_poll_get(state->job.host->instances, target->node).current;
-    bool has_changed = size != target->size ||
-                       (instance != 0 && instance != target->instance);
+    bool has_changed =
+        size != target->size || (instance != 0 && instance != target->instance);
 
     target->size = size;
     target->instance = instance != 0 ? instance : target->instance;
