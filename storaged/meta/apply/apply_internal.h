@@ -271,6 +271,11 @@ MUST_CHECK int apply_note_rewrite(struct meta_db *db,
 /* apply_loan.c */
 MUST_CHECK int apply_refuse_loans(struct apply *apply,
                                   const Gabion__RefuseObjects *op);
+/* An object that is live here needs no loan. Errors: -ERR_MUST_COPY its loan is
+ * missing or refused, or it is this shard's and not live */
+MUST_CHECK int apply_check_loan(struct meta_db *db,
+                                const Gabion__ObjectInfo *info,
+                                uint64_t loan);
 /* Whether the op's group allows it: see Op.group_size. */
 MUST_CHECK int apply_check_group(const struct apply *apply);
 

@@ -25,7 +25,8 @@
  *
  * A restore from a backup rolls back both shards to one moment, and ends all
  * sessions. A clone must use loans of its own session, so none can come with a
- * loan that the restore has undone. */
+ * loan that the restore has undone. The loan of a copy (jobs/shared_move.h) is
+ * only in the memory of a leader, which a restore replaces too. */
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -106,12 +107,9 @@ int apply_refuse_loans(struct apply *apply, const Gabion__RefuseObjects *op)
     return rc;
 }
 
-/* An object that is live here needs no loan. Errors:
- * -ERR_MUST_COPY its loan is missing or refused, or it is this shard's and not
- * live */
-static int check_loan(struct meta_db *db,
-                      const Gabion__ObjectInfo *info,
-                      uint64_t loan)
+int apply_check_loan(struct meta_db *db,
+                     const Gabion__ObjectInfo *info,
+                     uint64_t loan)
 {
     struct object_id id;
     uint64_t size;
@@ -133,8 +131,8 @@ static int check_loans(const struct apply *apply,
     int rc = borrowed->session == apply->op->session ? 0 : -ERR_MUST_COPY;
 
     for (size_t i = 0; rc == 0 && i < borrowed->content->n_object; i++) {
-        rc = check_loan(apply->db, borrowed->content->object[i],
-                        borrowed->loan[i]);
+        rc = apply_check_loan(apply->db, borrowed->content->object[i],
+                              borrowed->loan[i]);
     }
     return rc;
 }
@@ -191,7 +189,8 @@ static int clone_borrowed(struct apply *apply, const Gabion__Clone *op)
     int rc = check_target(apply, op, &inode);
 
     for (size_t i = 0; rc == 0 && i < content->n_object; i++) {
-        rc = check_loan(apply->db, content->object[i], op->borrowed->loan[i]);
+        rc = apply_check_loan(apply->db, content->object[i],
+                              op->borrowed->loan[i]);
         if (rc == 0) {
             rc = meta_object_create(apply->db, content->object[i]);
         }

@@ -21,9 +21,11 @@
  * late or conditional write that depends on the version must not fail. */
 #include <errno.h>
 
+#include "cluster/validate/validate.h"
 #include "common/feature.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_extra.h"
+#include "storaged/meta/db/meta_loan.h"
 #include "storaged/meta/db/meta_rewrite.h"
 
 /* A MoveExtents being applied. */
@@ -303,21 +305,75 @@ static int pack_extents(struct move *move, const Gabion__MoveExtents *op)
     return rc != 0 ? rc : put_run(move);
 }
 
+/* Add a whole copy to the family of its source, and lend the object. */
+static int share_object(struct move *move, const Gabion__MoveExtents *op)
+{
+    struct meta_db *db = move->db;
+    const struct object_id *id = &move->object;
+    struct object_id source;
+    /* This byte keeps a new object live until it has its loans. */
+    int rc = meta_object_tally_add(&db->tally, id, 1);
+
+    if (rc == 0) {
+        rc = meta_object_flush(db);
+    }
+    if (rc == 0 && op->is_whole) {
+        object_id_decode(op->old[0].data, &source);
+        rc = meta_sql_change(
+            &db->writer,
+            "UPDATE object SET (origin_session, origin_serial) = (SELECT"
+            " coalesce(origin_session, ?3), coalesce(origin_serial, ?4)"
+            " FROM object WHERE session = ?3 AND serial = ?4)"
+            " WHERE session = ?1 AND serial = ?2",
+            SQL_VALUES(id->session, id->serial, source.session, source.serial));
+    }
+    for (size_t i = 0; i < op->n_borrower && rc == 0; i++) {
+        rc = meta_loan_grant(db,
+                             &(struct meta_loan){ *id, op->borrower[i],
+                                                  ++db->counters.next_mark });
+    }
+    return rc != 0 ? rc : meta_object_tally_add(&db->tally, id, -1);
+}
+
+static int check_move(const struct move *move, const Gabion__MoveExtents *op)
+{
+    struct meta_db *db = move->db;
+    bool is_own = object_id_shard(&move->object) == db->id.shard;
+
+    for (size_t i = 0; i < op->n_borrower; i++) {
+        if (!is_own || op->borrower[i] == db->id.shard ||
+            op->borrower[i] >= SHARDS_MAX) {
+            return -EINVAL;
+        }
+    }
+    if (op->is_whole && (op->is_known || op->n_old != 1)) {
+        return -EINVAL;
+    }
+    if (op->is_known) {
+        return apply_check_loan(db, op->object, op->loan);
+    }
+    return is_own && object_id_session(&move->object) == OBJECT_SESSION_SHARD &&
+                   move->object.serial <
+                       object_serial(db->id.shard, db->counters.next_object)
+               ? 0
+               : -EINVAL;
+}
+
 int apply_move_extents(struct apply *apply, const Gabion__MoveExtents *op)
 {
     struct move move = { .db = apply->db };
     int rc;
 
     object_id_decode(op->object->id.data, &move.object);
-    if (object_id_session(&move.object) != OBJECT_SESSION_SHARD ||
-        move.object.serial >= object_serial(apply->db->id.shard,
-                                            apply->db->counters.next_object) ||
-        object_id_shard(&move.object) != apply->db->id.shard) {
-        return -EINVAL;
+    rc = check_move(&move, op);
+    if (rc == 0) {
+        rc = meta_object_create(apply->db, op->object);
     }
-    rc = meta_object_create(apply->db, op->object);
     if (rc == 0 && meta_object_is_garbage(apply->db, &move.object)) {
         return -ESTALE;
+    }
+    if (rc == 0 && (op->is_whole || op->n_borrower > 0)) {
+        rc = share_object(&move, op);
     }
     if (rc != 0) {
         return rc;

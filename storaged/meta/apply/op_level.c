@@ -139,6 +139,9 @@ static uint32_t level_of_clone(const Gabion__Clone *op)
 
 static uint32_t level_of_move(const Gabion__MoveExtents *op)
 {
+    if (op->is_whole || op->is_known || op->n_borrower > 0) {
+        return FEATURE_LEVEL_DORMANCY;
+    }
     if (op->object != NULL && op->object->is_narrow) {
         return FEATURE_LEVEL_NARROW;
     }

@@ -120,6 +120,11 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         /* No existing file has a reservation, so this needs no space now. */
         "ALTER TABLE inode ADD COLUMN reserved;"
         "CREATE INDEX inode_reserved ON inode(reserved) WHERE reserved > 0;"
+        /* The first object of a whole copy's family (jobs/shared_move.h). */
+        "ALTER TABLE object ADD COLUMN origin_session;"
+        "ALTER TABLE object ADD COLUMN origin_serial;"
+        "CREATE INDEX object_origin ON object(origin_session, origin_serial)"
+        " WHERE origin_session IS NOT NULL;"
         "UPDATE meta SET value = 16 WHERE key = 'format';",
 };
 

@@ -21,6 +21,7 @@ static int choose_object(const struct extent_mover *mover,
                          struct object_id *ret_id)
 {
     uint32_t disk_class = plan->policy.disk_class;
+    const struct meta_piece *first = &plan->pieces[0];
     struct shard *shard = mover->shard;
     Gabion__ClaimObject body = GABION__CLAIM_OBJECT__INIT;
     int rc = SHARD_QUERY(shard, meta_read_next_object, &body.number);
@@ -33,7 +34,9 @@ static int choose_object(const struct extent_mover *mover,
     *ret_id =
         (struct object_id){ OBJECT_SESSION_SHARD,
                             object_serial(shard_number(shard), body.number) };
-    object_id_set_realm(ret_id, ino_realm(plan->pieces[0].ino));
+    object_id_set_realm(ret_id, first->ino != 0
+                                    ? ino_realm(first->ino)
+                                    : object_id_realm(&first->object.id));
     if (disk_class != DISK_CLASS_ANY) {
         object_id_mark(ret_id);
     }
@@ -142,13 +145,35 @@ static void add_packed(struct moves *moves, const struct rewrite_plan *plan)
     }
 }
 
+/* Without `is_known`, a later op of a move could revive a copy that has been
+ * deleted since the first. */
+static void add_sharing(const struct extent_mover *mover,
+                        const struct move_set *set,
+                        struct move_target *target,
+                        struct moves *moves,
+                        Gabion__MoveExtents *body)
+{
+    if (shard_feature_level(mover->shard) < FEATURE_LEVEL_DORMANCY) {
+        return;
+    }
+    body->is_known = target->is_known;
+    body->is_whole = !target->is_known && move_set_is_whole(set);
+    body->loan = target->loan;
+    body->borrower = &target->borrower;
+    body->n_borrower = target->is_lent;
+    if (body->is_whole && moves->n_old == 0) {
+        (void)add_old(moves, &set->sources[0].object.id);
+    }
+}
+
 /* Point up to REWRITE_PIECES_MAX extents of the set to the copy, from `first`
  * on. With a NULL set the object becomes garbage. */
 static int commit(const struct extent_mover *mover,
-                  const struct object_info *info,
+                  struct move_target target,
                   const struct move_set *set,
                   size_t first)
 {
+    const struct object_info *info = &target.object;
     Gabion__MoveExtents body = GABION__MOVE_EXTENTS__INIT;
     Gabion__ObjectInfo object = GABION__OBJECT_INFO__INIT;
     struct moves *moves = calloc(1, sizeof *moves);
@@ -164,8 +189,9 @@ static int commit(const struct extent_mover *mover,
         body.packed = moves->packed_pointers;
         body.policy = set->ranges.file_policy;
     } else if (set != NULL) {
-        body.n_piece = add_pieces(moves, set, first);
+        body.n_piece = set->n_extents > 0 ? add_pieces(moves, set, first) : 0;
         body.has_offsets = set->has_offsets;
+        add_sharing(mover, set, &target, moves, &body);
     }
     object_id_encode(&info->id, id);
     object.id = (ProtobufCBinaryData){ sizeof id, id };
@@ -199,17 +225,18 @@ static void discard(const struct extent_mover *mover,
                                 .unit =
                                     objio_policy_object_unit(&plan->policy) };
     int rc =
-        mover->is_stopping(mover->context) ? 0 : commit(mover, &info, NULL, 0);
+        mover->is_stopping(mover->context)
+            ? 0
+            : commit(mover, (struct move_target){ .object = info }, NULL, 0);
 
     (void)rc;
 }
 
-/* Store the copy of the set, if it is admitted. */
-static int make_copy(const struct extent_mover *mover,
-                     const struct cluster_map *map,
-                     struct move_set *set,
-                     bool empties,
-                     struct object_info *ret_info)
+int extent_mover_copy(const struct extent_mover *mover,
+                      const struct cluster_map *map,
+                      struct move_set *set,
+                      bool empties,
+                      struct object_info *ret_info)
 {
     struct move_admission admission = {
         .figures = object_copier_figures(mover->copier),
@@ -249,18 +276,21 @@ static int make_copy(const struct extent_mover *mover,
 
 /* Many clones take several ops. After a failure in between, the remaining ones
  * still have the source, and get another copy later. */
-static int commit_all(const struct extent_mover *mover,
-                      const struct object_info *info,
-                      const struct move_set *set)
+int extent_mover_commit(const struct extent_mover *mover,
+                        const struct move_set *set,
+                        const struct move_target *target)
 {
+    const struct object_info *info = &target->object;
+    struct move_target next = *target;
     size_t first = 0;
     int rc;
 
     do {
-        rc = commit(mover, info, set, first);
+        rc = commit(mover, next, set, first);
+        next.is_known = true;
         first += REWRITE_PIECES_MAX;
     } while (rc == 0 && first < set->n_extents);
-    if (rc == 0) {
+    if (rc == 0 && !target->is_known) {
         rate_meter_count(mover->rate_meter, info->size, 1);
         log_debug("file data rewritten shard=%" PRIu32 " pieces=%zu"
                   " bytes=%" PRIu64,
@@ -276,17 +306,17 @@ int extent_mover_run(const struct extent_mover *mover,
     bool can_share = shard_feature_level(mover->shard) >= FEATURE_LEVEL_CLASSES;
     struct cluster_map *map = shard_job_map(mover->job);
     struct move_set *set = NULL;
-    struct object_info info;
+    struct move_target target = { .is_known = false };
     int rc = SHARD_QUERY(mover->shard, move_set_new, plan, &map->policy,
                          can_share, &set);
 
     if (rc == 0 && set->ranges.n > 0) {
-        rc = make_copy(mover, map, set, empties, &info);
+        rc = extent_mover_copy(mover, map, set, empties, &target.object);
         if (rc == 0) {
-            rc = commit_all(mover, &info, set);
+            rc = extent_mover_commit(mover, set, &target);
         }
     }
     move_set_free(set);
     cluster_map_unref(map);
-    return rc;
+    return rc == -ERR_MUST_COPY ? -ESTALE : rc;
 }

@@ -5,6 +5,7 @@
  * leaves only uncommitted blocks, which nodes delete like those of mounts. */
 #pragma once
 
+#include <pthread.h>
 #include <stdint.h>
 
 #include "common/err.h"
@@ -19,6 +20,7 @@ struct extent_mover {
     const struct shard_job *job;   /* borrowed: any of that replica */
     struct object_copier *copier;  /* borrowed */
     struct rate_meter *rate_meter; /* borrowed: counts the bytes moved */
+    pthread_mutex_t *family_lock;  /* borrowed: for shared_move.h */
     bool is_awaited;               /* a client waits for each move */
     bool can_wait;                 /* see struct object_copy */
     bool (*is_stopping)(void *context);
@@ -39,3 +41,25 @@ struct extent_mover {
 MUST_CHECK int extent_mover_run(const struct extent_mover *mover,
                                 const struct rewrite_plan *plan,
                                 bool empties);
+
+/* The object to which the extents of a set move. */
+struct move_target {
+    struct object_info object;
+    bool is_known; /* it has been committed before, here or by its owner */
+    uint64_t loan; /* under which this shard may use another's */
+    bool is_lent;  /* the commit lends it to `borrower` */
+    uint32_t borrower;
+};
+
+/* The two halves of extent_mover_run(), with its errors: store the copy of the
+ * set if it is admitted, and point the extents to it. The commit fails with
+ * -ERR_MUST_COPY if a known object is no longer live, or its loan is refused.
+ */
+MUST_CHECK int extent_mover_copy(const struct extent_mover *mover,
+                                 const struct cluster_map *map,
+                                 struct move_set *set,
+                                 bool empties,
+                                 struct object_info *ret_info);
+MUST_CHECK int extent_mover_commit(const struct extent_mover *mover,
+                                   const struct move_set *set,
+                                   const struct move_target *target);

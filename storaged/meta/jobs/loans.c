@@ -23,6 +23,8 @@ struct pass {
     const struct object_query *query; /* borrowed */
     size_t n_listed;                  /* in all batches */
     size_t n_ended;
+    size_t n_young; /* listed, but left to the next pass */
+    uint64_t mark;  /* as in the schedule */
 
     /* The current batch. */
     struct meta_loan loans[BATCH];
@@ -82,18 +84,24 @@ static int end_refused(struct pass *pass, uint32_t borrower, size_t n)
     return rc != 0 ? rc : end_confirmed(pass, borrower, n_claims);
 }
 
-static int query_batch(struct pass *pass, size_t n)
+static int query_batch(struct pass *pass, uint64_t last_mark, size_t n_loans)
 {
+    size_t n = 0;
     int rc;
 
-    for (size_t i = 0; i < n; i++) {
-        pass->objects[i] =
+    for (size_t i = 0; i < n_loans; i++) {
+        if (pass->loans[i].number > last_mark &&
+            object_id_session(&pass->loans[i].object) == OBJECT_SESSION_SHARD) {
+            pass->n_young++;
+            continue;
+        }
+        pass->objects[n++] =
             (struct queried_object){ .id = pass->loans[i].object,
                                      .is_old = true,
                                      .borrower = pass->loans[i].borrower,
                                      .loan = pass->loans[i].number };
     }
-    rc = object_query_run(pass->query, pass->objects, n);
+    rc = n > 0 ? object_query_run(pass->query, pass->objects, n) : 0;
     /* A borrower that the map lacks may have been added since: its loans stay.
      */
     for (uint32_t borrower = 0;
@@ -107,9 +115,11 @@ static int run_pass(struct pass *pass)
 {
     struct meta_loan after = { .number = 0 };
     struct shard_job_round round;
+    uint64_t last_mark = pass->mark;
     size_t n = 0;
     int rc = shard_job_round_begin(&round, pass->shard);
 
+    pass->mark = rc == 0 ? round.next_mark : last_mark;
     while (rc == 0 && !round.is_over) {
         after.object = round.after;
         rc = SHARD_QUERY(pass->shard, meta_read_costly_loans, &after, BATCH,
@@ -117,7 +127,7 @@ static int run_pass(struct pass *pass)
         if (rc == 0 && n > 0) {
             after = pass->loans[n - 1];
             pass->n_listed += n;
-            rc = query_batch(pass, n);
+            rc = query_batch(pass, last_mark, n);
         }
         if (rc == 0) {
             rc = shard_job_round_advance(&round,
@@ -141,9 +151,11 @@ static void run_and_schedule(struct loans_schedule *schedule,
     if (pass != NULL) {
         pass->shard = shard;
         pass->query = query;
-        pass->n_listed = pass->n_ended = 0;
+        pass->n_listed = pass->n_ended = pass->n_young = 0;
+        pass->mark = schedule->mark;
         rc = run_pass(pass);
-        is_futile = pass->n_listed > 0 && pass->n_ended == 0;
+        schedule->mark = pass->mark;
+        is_futile = pass->n_listed > 0 && pass->n_ended + pass->n_young == 0;
         schedule->is_wanted = rc != 0 || pass->n_listed > pass->n_ended;
         free(pass);
     }

@@ -6,7 +6,10 @@
  * For those, a pass queries the borrower's leader, and has a majority of the
  * borrower's replicas confirm each refusal (verdict_quorum.h). Passes become
  * less frequent while they end nothing, and take a small share of the time
- * however many loans there are. */
+ * however many loans there are.
+ *
+ * The loan of a copy that this shard has made is left alone for one pass. The
+ * borrower would otherwise refuse it before it could use it (shared_move.h). */
 #pragma once
 
 #include <stdint.h>
@@ -19,6 +22,7 @@ struct loans_schedule {
     int64_t due_ms; /* in clock_mono_ms() */
     int64_t pause_ms;
     bool is_wanted; /* a pass is needed at `due_ms` */
+    uint64_t mark;  /* the shard's at the start of the last pass */
 };
 
 /* Report that files may have been deleted, and run a pass if one is due. Blocks

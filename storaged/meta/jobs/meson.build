@@ -33,6 +33,7 @@ storaged_sources += files(
   'retention_expiry.c',
   'rewrite_plan.c',
   'rewriter.c',
+  'shared_move.c',
   'sparse_objects.c',
   'tier_scan.c',
   'victims.c',

@@ -61,7 +61,8 @@ static double with_parity(uint64_t size, uint32_t k, uint32_t m)
 
 /* Whether deleting the source would give its space to the class of the copy.
  * Other shards probably use a borrowed object, unless this one uses little of
- * it. The size of compressed blocks is not known. */
+ * it. Those that share a narrow object all leave it, but only later. The size
+ * of compressed blocks is not known. */
 static bool is_freeable(const struct move_admission *admission,
                         const struct move_source *source)
 {
@@ -72,7 +73,7 @@ static bool is_freeable(const struct move_admission *admission,
            (object_id_shard(&object->id) == object_id_shard(&admission->id) ||
             source->live * 2 < object->size) &&
            (!object_is_compressed(object) || policy->is_compressed) &&
-           !source->is_held;
+           !source->is_held && (!source->is_shared || object->is_narrow);
 }
 
 /* Each live byte of a source keeps an equal share of its space. */
@@ -83,7 +84,7 @@ static void compute_effect(struct move_admission *admission)
     double cost = with_parity(set->ranges.bytes, policy->k, policy->m);
     double freed = 0;
     double freed_later = 0;
-    bool is_held = false;
+    bool is_kept = false;
 
     admission->left = set->ranges.bytes;
     if (set->n_sources == 0) {
@@ -94,14 +95,16 @@ static void compute_effect(struct move_admission *admission)
     for (size_t i = 0; i < set->n_sources; i++) {
         const struct move_source *source = &set->sources[i];
         const struct object_info *object = &source->object;
-        double part =
-            (double)source->moved / (double)MAX(source->live, source->moved);
+        double part = source->is_shared
+                          ? 1
+                          : (double)source->moved /
+                                (double)MAX(source->live, source->moved);
 
         assert(source->moved > 0 && source->copied > 0);
         admission->recodes |= move_set_recodes(set, object);
         admission->leaves_class |=
             object_id_class(&object->id) != policy->disk_class;
-        is_held |= source->is_held;
+        is_kept |= source->is_held || source->is_shared;
         if (is_freeable(admission, source)) {
             double share =
                 with_parity(object->size, object->k, object->m) * part;
@@ -115,7 +118,7 @@ static void compute_effect(struct move_admission *admission)
         }
     }
     /* The factors keep rounding errors from deciding a tie. */
-    admission->effect = freed > cost * 1.0001 && !is_held ? MOVE_FREES
+    admission->effect = freed > cost * 1.0001 && !is_kept ? MOVE_FREES
                         : freed_later >= cost * 0.9999 && admission->recodes
                             ? MOVE_IS_EVEN
                             : MOVE_COSTS;
@@ -378,7 +381,7 @@ int move_admission_begin(struct move_admission *admission)
         (admission->needs_all ? policy->k + policy->m : admission->min_write)) {
         return -EAGAIN;
     }
-    return check_space(admission, &sample);
+    return admission->is_stored ? 0 : check_space(admission, &sample);
 }
 
 int move_admission_take(struct move_admission *admission, uint64_t size)

@@ -42,6 +42,7 @@ struct builder {
     size_t n_ranges;
     size_t first_range; /* of the current source */
     size_t n_searched;
+    uint64_t n_used; /* of a whole set: the bytes of all extents */
     int rc;
 };
 
@@ -76,6 +77,21 @@ bool move_set_recodes(const struct move_set *set,
            object_id_class(&object->id) != copy->disk_class ||
            object_is_compressed(object) != copy->is_compressed ||
            (object_id_key(&object->id) != 0) != copy->is_encrypted;
+}
+
+bool move_set_is_whole(const struct move_set *set)
+{
+    const struct object_info *source = &set->sources[0].object;
+    uint64_t end = 0;
+
+    for (size_t i = 0; i < set->ranges.n; i++) {
+        if (set->ranges.pieces[i].object_offset != end) {
+            return false;
+        }
+        end += set->ranges.pieces[i].length;
+    }
+    return set->n_sources == 1 && end == source->size &&
+           (set->ranges.policy.is_encrypted || object_id_key(&source->id) == 0);
 }
 
 /* ---------------------------------------------------------------- followers */
@@ -137,8 +153,9 @@ static void add_extent(struct builder *builder,
     }
 }
 
-/* Add the parts of the piece in all of those ranges, which are disjoint. */
-static void add_overlaps(struct builder *builder,
+/* The first of those ranges, which are disjoint, that ends after the piece's
+ * start. */
+static size_t find_range(const struct builder *builder,
                          const struct meta_piece *piece)
 {
     size_t low = builder->first_range;
@@ -153,11 +170,32 @@ static void add_overlaps(struct builder *builder,
             high = middle;
         }
     }
-    for (; low < builder->n_ranges &&
-           builder->ranges[low].piece.object_offset < end_of(piece);
-         low++) {
-        add_extent(builder, piece, &builder->ranges[low]);
+    return low;
+}
+
+static bool overlaps(const struct builder *builder,
+                     size_t index,
+                     const struct meta_piece *piece)
+{
+    return index < builder->n_ranges &&
+           builder->ranges[index].piece.object_offset < end_of(piece);
+}
+
+/* Add the parts of the piece in all of those ranges. */
+static void add_overlaps(struct builder *builder,
+                         const struct meta_piece *piece)
+{
+    for (size_t i = find_range(builder, piece); overlaps(builder, i, piece);
+         i++) {
+        add_extent(builder, piece, &builder->ranges[i]);
     }
+}
+
+static bool is_planned(const struct builder *builder,
+                       const struct meta_piece *piece)
+{
+    return SEARCH(builder->owners, builder->n_pieces, by_owner,
+                  .died = piece->died, .ino = piece->ino) != NULL;
 }
 
 static void visit(void *context, const struct meta_use *use)
@@ -165,8 +203,7 @@ static void visit(void *context, const struct meta_use *use)
     struct builder *builder = context;
 
     builder->n_searched++;
-    if (SEARCH(builder->owners, builder->n_pieces, by_owner,
-               .died = use->piece.died, .ino = use->piece.ino) != NULL ||
+    if (is_planned(builder, &use->piece) ||
         (builder->set->n_extents < EXTENTS_MAX && follows(builder, use))) {
         add_overlaps(builder, &use->piece);
     }
@@ -284,6 +321,19 @@ static void sort_extents(struct move_set *set)
     set->n_extents = n;
 }
 
+static void take_pieces(struct builder *builder,
+                        const struct meta_piece *pieces,
+                        size_t n)
+{
+    builder->n_pieces = n;
+    for (size_t i = 0; i < n; i++) {
+        builder->pieces[i] = pieces[i];
+        builder->owners[i] = (struct owner){ pieces[i].died, pieces[i].ino };
+    }
+    SORT(builder->pieces, n, by_source);
+    SORT(builder->owners, n, by_owner);
+}
+
 static int build(struct meta_reader *reader, struct builder *builder)
 {
     const struct rewrite_plan *plan = &builder->set->ranges;
@@ -291,13 +341,7 @@ static int build(struct meta_reader *reader, struct builder *builder)
     size_t end = 0;
     int rc = 0;
 
-    builder->n_pieces = plan->n;
-    for (size_t i = 0; i < plan->n; i++) {
-        pieces[i] = plan->pieces[i];
-        builder->owners[i] = (struct owner){ pieces[i].died, pieces[i].ino };
-    }
-    SORT(pieces, plan->n, by_source);
-    SORT(builder->owners, plan->n, by_owner);
+    take_pieces(builder, plan->pieces, plan->n);
     while (end < plan->n && rc == 0) {
         const struct meta_piece *first = &pieces[end];
 
@@ -339,6 +383,119 @@ int move_set_new(struct meta_reader *reader,
     }
     *ret_set = set;
     return 0;
+}
+
+/* --------------------------------------------------------------- whole sets */
+
+int move_set_new_bare(struct meta_reader *reader,
+                      const struct object_id *id,
+                      const struct objio_policy *policy,
+                      struct move_set **ret_set)
+{
+    struct move_set *set = calloc(1, sizeof *set);
+    struct meta_piece all;
+    int rc = set != NULL ? meta_read_object_piece(reader, id, &all) : -ENOMEM;
+
+    if (rc == 0) {
+        set->ranges.policy = *policy;
+        set->ranges.pieces[set->ranges.n++] = all;
+        set->ranges.bytes = all.length;
+        set->has_offsets = true;
+        set->sources[set->n_sources++] =
+            (struct move_source){ all.object, all.live, all.live, all.length,
+                                  .is_shared = true };
+        rc = meta_read_any_covered(reader, id, 1, &set->sources[0].is_held);
+    }
+    if (rc != 0) {
+        move_set_free(set);
+        return rc;
+    }
+    *ret_set = set;
+    return 0;
+}
+
+/* A file with tiers follows only with the planned bytes, as it may be in use.
+ */
+static void visit_whole(void *context, const struct meta_use *use)
+{
+    struct builder *builder = context;
+    struct move_set *set = builder->set;
+    const struct meta_piece *piece = &use->piece;
+    bool is_clone = overlaps(builder, find_range(builder, piece), piece);
+
+    builder->n_used += piece->length;
+    if (is_planned(builder, piece) ||
+        (set->n_extents < EXTENTS_MAX && follows(builder, use) &&
+         (is_clone || !policy_has_tiers(use->policy)))) {
+        add_extent(builder, piece,
+                   &(struct range){ .piece = set->ranges.pieces[0] });
+    } else {
+        set->sources[0].is_shared |= is_clone;
+    }
+}
+
+DEFINE_ORDER(by_old_offset, struct moved_extent, e, e->old_offset);
+
+static uint64_t count_distinct(struct move_set *set)
+{
+    uint64_t size = 0;
+    uint64_t end = 0;
+
+    SORT(set->extents, set->n_extents, by_old_offset);
+    for (size_t i = 0; i < set->n_extents; i++) {
+        uint64_t start = MAX(end, set->extents[i].old_offset);
+
+        end = MAX(end, set->extents[i].old_offset + set->extents[i].length);
+        size += end - start;
+    }
+    return size;
+}
+
+static int build_whole(struct meta_reader *reader, struct builder *builder)
+{
+    struct move_set *set = builder->set;
+    struct move_source *source = &set->sources[0];
+    int rc;
+
+    source->moved = 0;
+    source->is_shared = false;
+    set->n_sources = 0; /* for add_extent() */
+    add_ranges(builder, builder->pieces, builder->n_pieces);
+    rc = meta_read_uses(reader, &source->object.id, visit_whole, builder);
+    set->n_sources = 1;
+    source->is_shared |= source->live > builder->n_used; /* by loans */
+    source->copied = count_distinct(set);
+    sort_extents(set);
+    return rc != 0 ? rc : builder->rc;
+}
+
+int move_set_new_whole(struct meta_reader *reader,
+                       const struct meta_piece *pieces,
+                       size_t n,
+                       const struct objio_policy *policy,
+                       const struct objio_policy *defaults,
+                       struct move_set **ret_set)
+{
+    struct builder *builder = calloc(1, sizeof *builder);
+    int rc;
+
+    assert(n > 0 && n <= REWRITE_PIECES_MAX);
+    if (builder == NULL) {
+        return -ENOMEM;
+    }
+    builder->defaults = defaults;
+    take_pieces(builder, pieces, n);
+    rc = move_set_new_bare(reader, &pieces->object.id, policy, &builder->set);
+    if (rc == 0) {
+        rc = build_whole(reader, builder);
+    }
+    if (rc == 0) {
+        *ret_set = builder->set;
+    } else {
+        move_set_free(builder->set);
+    }
+    free(builder);
+    return rc;
 }
 
 void move_set_free(struct move_set *set)

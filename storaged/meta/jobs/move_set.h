@@ -15,6 +15,7 @@ struct move_source {
     uint64_t moved;  /* of those bytes */
     uint64_t copied; /* shared bytes count once */
     bool is_held;    /* a backup keeps it after the move */
+    bool is_shared;  /* of a whole set: a loan or a clone keeps it too */
 };
 
 /* A part of an extent that moves. */
@@ -48,7 +49,30 @@ MUST_CHECK int move_set_new(struct meta_reader *reader,
                             const struct objio_policy *defaults,
                             bool can_share,
                             struct move_set **ret_set);
+
+/* The set for a whole copy (shared_move.h) of the object that the `n` pieces
+ * are in. Their files move with all extents that they have in it. The source's
+ * `copied` is the part of it that is in use then.
+ * Errors: those of meta_read_uses() */
+MUST_CHECK int move_set_new_whole(struct meta_reader *reader,
+                                  const struct meta_piece *pieces,
+                                  size_t n,
+                                  const struct objio_policy *policy,
+                                  const struct objio_policy *defaults,
+                                  struct move_set **ret_set);
+
+/* The set for a whole copy to which only other shards move.
+ * Errors: those of meta_read_object_piece() */
+MUST_CHECK int move_set_new_bare(struct meta_reader *reader,
+                                 const struct object_id *id,
+                                 const struct objio_policy *policy,
+                                 struct move_set **ret_set);
+
 void move_set_free(struct move_set *set); /* NULL is allowed */
+
+/* Whether the copy is a whole one. One that decrypts never is, because the
+ * source may have bytes of files that stay encrypted. */
+bool move_set_is_whole(const struct move_set *set);
 
 /* Whether the copy has another coding or class than the object. */
 bool move_set_recodes(const struct move_set *set,

@@ -180,11 +180,11 @@ static bool has_other_code(const struct meta_rewrite_item *note,
 }
 
 /* An object with more live bytes than it has is shared by clones: copying would
- * cost space. */
+ * cost space. So may a borrowed one be, unless it is about to be emptied. */
 static bool is_fragment(const struct meta_piece *piece)
 {
     return piece->length < META_FRAGMENT_MAX &&
-           piece->live <= piece->object.size;
+           piece->live <= piece->object.size / (piece->is_borrowed ? 2 : 1);
 }
 
 static bool has_room(const struct rewrite_plan *plan,

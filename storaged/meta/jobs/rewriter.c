@@ -18,6 +18,7 @@
 #include "storaged/meta/jobs/inline_copy.h"
 #include "storaged/meta/jobs/packer.h"
 #include "storaged/meta/jobs/rate_meter.h"
+#include "storaged/meta/jobs/shared_move.h"
 #include "storaged/meta/jobs/tier_scan.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/state/data_keys.h"
@@ -70,6 +71,9 @@ struct rewriter {
 
     struct shard_job packer;    /* serves PackFile requests */
     struct backoff_set refused; /* its packer_scan.failed */
+
+    struct shard_job lender;     /* serves LendCopy requests */
+    pthread_mutex_t family_lock; /* held to find or make a whole copy */
 };
 
 /* The database then has files that the shard does not serve. */
@@ -206,7 +210,7 @@ static int rewrite_range(struct rewriter *rewriter,
     do {
         rc = plan_file(rewriter, note, &offset);
         if (rc == 0 && rewriter->plan->n > 0) {
-            rc = extent_mover_run(&rewriter->mover, rewriter->plan, false);
+            rc = shared_move_run(&rewriter->mover, rewriter->plan, false);
         }
     } while (rc == 0 && rewriter->plan->n > 0 && offset < end);
     return rc;
@@ -230,7 +234,7 @@ static int rewrite_small_files(struct rewriter *rewriter,
     rc = SHARD_QUERY(rewriter->job.shard, rewrite_plan_small_files, &policy,
                      &wanted, now_ns, rewriter->plan, last);
     if (rc == 0 && rewriter->plan->n > 0) {
-        rc = extent_mover_run(&rewriter->mover, rewriter->plan, false);
+        rc = shared_move_run(&rewriter->mover, rewriter->plan, false);
     }
     return rc == -EIO ? 0 : rc;
 }
@@ -272,7 +276,7 @@ static int sweep(struct rewriter *rewriter,
     while (rc == 0 && *offset != UINT64_MAX && clock_mono_ms() < end_ms) {
         rc = plan_file(rewriter, &note, offset);
         if (rc == 0 && rewriter->plan->n > 0) {
-            rc = extent_mover_run(&rewriter->mover, rewriter->plan, false);
+            rc = shared_move_run(&rewriter->mover, rewriter->plan, false);
         } else if (rc == 0) {
             *offset = UINT64_MAX;
         }
@@ -514,6 +518,29 @@ void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc)
 static const struct shard_job_type packer_job = { .name = "packer",
                                                   .lead = request_step };
 
+static int64_t lender_step(void *context)
+{
+    struct rewriter *rewriter = context;
+    struct shard_job_request request;
+
+    if (shard_job_take(&rewriter->lender, 1, &request) == 0) {
+        return WORKER_NO_TIMER;
+    }
+    shared_move_serve(&rewriter->mover, &request);
+    return 0;
+}
+
+void rewriter_serve_copy(struct rewriter *rewriter, struct rpc_request *rpc)
+{
+    if (rewriter->mover.copier == NULL ||
+        shard_job_enqueue(&rewriter->lender, rpc) != 0) {
+        meta_reply_error(rpc, EBUSY, NULL);
+    }
+}
+
+static const struct shard_job_type lender_job = { .name = "lender",
+                                                  .lead = lender_step };
+
 /* --------------------------------------------------------------- lifecycle */
 
 void rewriter_wake(struct rewriter *rewriter)
@@ -545,6 +572,8 @@ static int init_job(void *state)
     struct rewriter *rewriter = state;
 
     shard_job_add(&rewriter->job, &rewriter->packer, &packer_job);
+    shard_job_add(&rewriter->job, &rewriter->lender, &lender_job);
+    (void)pthread_mutex_init(&rewriter->family_lock, NULL);
     rate_meter_init(&rewriter->rate_meter);
     rewriter->scanned_ms = clock_mono_ms() - QUIET_MS_MAX;
     rewriter->mover =
@@ -552,6 +581,7 @@ static int init_job(void *state)
                                .job = &rewriter->job,
                                .copier = rewriter->job.host->copier,
                                .rate_meter = &rewriter->rate_meter,
+                               .family_lock = &rewriter->family_lock,
                                .is_stopping = is_stopping,
                                .context = rewriter };
     return 0;
@@ -561,6 +591,7 @@ static void close_job(void *state)
 {
     struct rewriter *rewriter = state;
 
+    (void)pthread_mutex_destroy(&rewriter->family_lock);
     busy_files_close(&rewriter->busy);
     cluster_map_unref(rewriter->map);
     rate_meter_close(&rewriter->rate_meter);

@@ -38,6 +38,9 @@ void rewriter_urge(struct rewriter *rewriter);
 /* Serve a PackFileRequest, and consume `rpc`. Does not block. */
 void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc);
 
+/* Serve a LendCopyRequest, and consume `rpc`. Does not block. */
+void rewriter_serve_copy(struct rewriter *rewriter, struct rpc_request *rpc);
+
 /* Its mover, borrowed. That stops with the shard's jobs, and while slots move.
  */
 const struct extent_mover *rewriter_get_mover(const struct rewriter *rewriter);

@@ -13,6 +13,7 @@
 #include "common/object/policy.h"
 #include "common/sorted.h"
 #include "common/thread/backoff.h"
+#include "storaged/meta/jobs/shared_move.h"
 
 #define PORTION   256u /* objects */
 #define SECOND_NS INT64_C(1000000000)
@@ -249,7 +250,7 @@ static int carry_out(const struct search *search,
 
     scan->first = plan->pieces[0];
     SORT(plan->pieces, plan->n, by_position);
-    rc = extent_mover_run(mover, plan, search->tier == META_TIER_NARROW);
+    rc = shared_move_run(mover, plan, search->tier == META_TIER_NARROW);
     if ((rc == -EIO || rc == -EAGAIN || rc == -ENOSPC) &&
         object_id_compare(&scan->first.object.id, &last) != 0) {
         scan->after = from;

@@ -117,9 +117,17 @@ int meta_read_pieces(struct meta_reader *reader,
                      struct meta_piece *ret_pieces,
                      size_t *ret_n)
 {
-    return read_pieces(meta_reader_statement(reader, READ_PIECES,
-                                             SQL_VALUES(ino, offset, limit)),
-                       limit, ret_pieces, ret_n);
+    int rc = read_pieces(meta_reader_statement(reader, READ_PIECES,
+                                               SQL_VALUES(ino, offset, limit)),
+                         limit, ret_pieces, ret_n);
+
+    for (size_t i = 0; i < *ret_n; i++) {
+        const struct object_id *id = &ret_pieces[i].object.id;
+
+        ret_pieces[i].is_borrowed =
+            id->session != 0 && object_id_shard(id) != reader->db->id.shard;
+    }
+    return rc;
 }
 
 int meta_read_next_live(struct meta_reader *reader,
@@ -318,4 +326,84 @@ int meta_read_uses(struct meta_reader *reader,
         visit(context, &use);
     }
     return rc;
+}
+
+/* clang-format off */
+#define ALL_OF_OBJECT \
+    "SELECT 0, 0, size, 0, session, serial, size, k, m, unit, missing, live, 0"
+#define MEMBERS(key) \
+    ALL_OF_OBJECT ", coalesce(margin, m) FROM root CROSS JOIN object" \
+    " LEFT JOIN repair USING (session, serial)" \
+    " LEFT JOIN kept USING (session, serial)" \
+    " WHERE (" key ") = (root_session, root_serial) AND live > 0" \
+    " AND died IS NULL AND coalesce(margin, m) >= 0"
+
+static const char members[] =
+    "WITH root(root_session, root_serial) AS (SELECT"
+    " coalesce(origin_session, ?1), coalesce(origin_serial, ?2) FROM object"
+    " WHERE session = ?1 AND serial = ?2) "
+    MEMBERS("session, serial") " UNION ALL "
+    MEMBERS("origin_session, origin_serial") " AND origin_session IS NOT NULL";
+/* clang-format on */
+
+int meta_read_object_piece(struct meta_reader *reader,
+                           const struct object_id *id,
+                           struct meta_piece *ret_piece)
+{
+    sqlite3_stmt *rows = NULL;
+    size_t n = 0;
+    int rc = meta_sql_query(&reader->sql,
+                            ALL_OF_OBJECT " FROM object WHERE session = ?1"
+                                          " AND serial = ?2 AND live > 0",
+                            SQL_VALUES(id->session, id->serial), &rows);
+
+    if (rc == 0) {
+        rc = read_pieces(rows, 1, ret_piece, &n);
+    }
+    return rc == 0 && n == 0 ? -ENOENT : rc;
+}
+
+int meta_read_member(struct meta_reader *reader,
+                     const struct object_id *id,
+                     uint32_t policy,
+                     struct meta_member *ret_member)
+{
+    sqlite3_stmt *rows = NULL;
+    bool is_found = false;
+    int rc = meta_sql_query(&reader->sql, members,
+                            SQL_VALUES(id->session, id->serial), &rows);
+
+    SQL_FOR_ROWS (rows, &rc) {
+        const struct object_info object = to_piece(rows).object;
+        uint32_t margin = (uint32_t)meta_sql_u64(rows, 13);
+
+        if (object_id_compare(&object.id, id) != 0 && !object.is_narrow &&
+            object_id_shard(&object.id) == reader->db->id.shard &&
+            policy_of_object(&object.id, object.k, object.m, object.unit) ==
+                policy &&
+            (!is_found || margin > ret_member->margin)) {
+            *ret_member = (struct meta_member){ object, margin };
+            is_found = true;
+        }
+    }
+    return rc == 0 && !is_found ? -ENOENT : rc;
+}
+
+int meta_read_loan_number(struct meta_reader *reader,
+                          const struct object_id *id,
+                          uint32_t borrower,
+                          uint64_t *ret_number)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc =
+        meta_sql_query(&reader->sql,
+                       "SELECT number FROM loan"
+                       " WHERE session = ?1 AND serial = ?2 AND borrower = ?3",
+                       SQL_VALUES(id->session, id->serial, borrower), &rows);
+
+    *ret_number = 0;
+    SQL_FOR_ROWS (rows, &rc) {
+        *ret_number = meta_sql_u64(rows, 0);
+    }
+    return rc == 0 && *ret_number == 0 ? -ENOENT : rc;
 }

@@ -25,6 +25,7 @@ struct meta_piece {
      * data_version that they are from. Otherwise NULL and 0. */
     const uint8_t *data;
     uint64_t data_version;
+    bool is_borrowed; /* the object; only meta_read_pieces() sets this */
 };
 
 /* List the sparse (mostly dead) objects that follow `after`, in ascending
@@ -140,3 +141,29 @@ MUST_CHECK int meta_read_uses(struct meta_reader *reader,
                               void (*visit)(void *context,
                                             const struct meta_use *use),
                               void *context);
+
+/* The piece that is all of a live object. Its `ino` is 0.
+ * Errors: -ENOENT there is no such object */
+MUST_CHECK int meta_read_object_piece(struct meta_reader *reader,
+                                      const struct object_id *id,
+                                      struct meta_piece *ret_piece);
+
+/* An object of a family (storaged/meta/jobs/shared_move.h). */
+struct meta_member {
+    struct object_info object;
+    uint32_t margin; /* the blocks that each stripe may still lose */
+};
+
+/* Find the safest other member of the family of `id` that has `policy`. Left
+ * out are narrow, borrowed and lost ones, and those that only a backup keeps.
+ * Needs FEATURE_LEVEL_DORMANCY. Errors: -ENOENT there is none */
+MUST_CHECK int meta_read_member(struct meta_reader *reader,
+                                const struct object_id *id,
+                                uint32_t policy,
+                                struct meta_member *ret_member);
+
+/* Errors: -ENOENT the object is not lent to `borrower` */
+MUST_CHECK int meta_read_loan_number(struct meta_reader *reader,
+                                     const struct object_id *id,
+                                     uint32_t borrower,
+                                     uint64_t *ret_number);

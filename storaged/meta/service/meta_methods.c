@@ -177,6 +177,16 @@ static void serve_pack(struct meta_service *service, struct rpc_request *rpc)
     }
 }
 
+static void serve_lend_copy(struct meta_service *service,
+                            struct rpc_request *rpc)
+{
+    if (serves(service)) {
+        rewriter_serve_copy(service->rewriter, rpc);
+    } else {
+        reply_not_leader(service, rpc);
+    }
+}
+
 static void serve_make_room(struct meta_service *service,
                             struct rpc_request *rpc)
 {

@@ -335,6 +335,7 @@ static const struct {
     { "/gabion.Block/ConfirmTime", false, true },
     { "/gabion.Block/Gauge", false, false },
     { "/gabion.Block/SetAside", false, false },
+    { "/gabion.Meta/LendCopy", false, false },
     { "/gabion.Meta/Reserve", true, true },
     { "/gabion.Meta/ReadAccounts", false, true },
     { "/gabion.Rpc/Pace", true, true },
