@@ -31,17 +31,19 @@
 #define ROOM_MIN (8 * MIB)
 #define ROOM_MAX (40 * MIB)
 
-#define N_ROUNDS    2u
-#define N_CLONES    24u
-#define IMAGE_SIZE  (2 * MIB)
-#define PIECE_SIZE  32768u
-#define LETTER_SIZE 100000u
-#define N_LETTERS   12u /* in a round */
+#define N_ROUNDS      2u
+#define N_CLONES      24u
+#define IMAGE_SIZE    (2 * MIB)
+#define PIECE_SIZE    32768u
+#define N_DIRECTORIES 8u
+#define LETTER_SIZE   100000u
+#define N_LETTERS     12u /* in a round */
 
 #define TIERS "copies:3,ssd --cold ec:2+1,hdd --after 30d"
 
 static struct program *user;
 static bool has_backup;
+static unsigned n_snapshots;
 
 static void require(int rc, const char *what)
 {
@@ -63,12 +65,14 @@ static struct program *start_user(const char *name)
 
 /* -------------------------------------------------------------------- files */
 
-/* File 0 of a round is its image. The result lasts until the next call. */
+/* File 0 of a round is its image. The clones are in several directories, and
+ * thus perhaps in several shards. The result lasts until the next call. */
 static const char *path_of(unsigned round, unsigned file)
 {
     static char path[24];
 
-    (void)snprintf(path, sizeof path, "/%u/%u", round, file);
+    (void)snprintf(path, sizeof path, "/%u/%u/%u", round, file % N_DIRECTORIES,
+                   file);
     return path;
 }
 
@@ -137,15 +141,17 @@ static void write_letters(struct rng *rng)
     mishaps_hold();
 }
 
-/* limits.md: each shard that moves clones makes a copy for its own. Besides,
- * there may be the original that a backup or a snapshot keeps, one that is half
- * moved, and the overwritten pieces. */
-static void check_sharing(unsigned n_images)
+/* verdict_condition. An image has two codings while some clones lack the room
+ * to move. A backup may keep a third, and a snapshot the overwritten pieces.
+ * The letters are smaller than one more image. */
+static char *are_shared(const struct claim *claim,
+                        const struct sim_census *census,
+                        void *context)
 {
-    struct claim claim;
-    struct sim_census *census = verdict_check(&claim);
+    unsigned n_images = *(const unsigned *)context;
     uint64_t size = 0;
 
+    (void)claim;
     for (size_t i = 0; i < census->n_objects; i++) {
         const struct counted *object = &census->objects[i];
 
@@ -156,11 +162,16 @@ static void check_sharing(unsigned n_images)
                         : 0;
         }
     }
-    sim_census_free(census);
-    if (size > n_images * IMAGE_SIZE * (sim_cluster.n_shards + 3)) {
-        sim_fail("background move unshares clones", "%u images take %zu bytes",
-                 n_images, (size_t)size);
-    }
+    return size <= (n_images * (2 + has_backup) + n_snapshots + 1) * IMAGE_SIZE
+               ? NULL
+               : sim_format("%u images take %zu bytes", n_images, (size_t)size);
+}
+
+/* The loans of a source end some time after its move. */
+static void check_sharing(unsigned n_images)
+{
+    verdict_await("background move unshares clones", SETTLE_NS, are_shared,
+                  &n_images);
 }
 
 /* verdict_condition */
@@ -225,10 +236,17 @@ static void end_outage(unsigned down)
 
 static void store_files(unsigned round, struct rng *rng)
 {
+    for (unsigned i = 0; i < N_DIRECTORIES; i++) {
+        char *directory = sim_format("/%u/%u", round, i);
+
+        require(sys_mkdir(user, directory, 0755), "mkdir");
+        free(directory);
+    }
     write_image(round, IMAGE_SIZE / PIECE_SIZE);
     clone_image(round);
     if (rng_one_in(rng, 2)) {
         (void)gabion_require(SETTLE_NS, "snapshot create / s%u", round);
+        n_snapshots++;
         write_image(round, (unsigned)rng_below(rng, IMAGE_SIZE / PIECE_SIZE));
     }
     if (!has_backup && rng_one_in(rng, 3)) {
