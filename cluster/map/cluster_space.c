@@ -304,6 +304,7 @@ static void take_reply(struct rpc_call *call)
     space->filesystem = reply->filesystem;
     space->total = reply->total;
     space->available = reply->available;
+    space->compaction_room = reply->compaction_room;
     space->stored = reply->block_bytes;
     space->metadata_total = reply->metadata_total;
     space->metadata_available = reply->metadata_filesystem == reply->filesystem

@@ -31,6 +31,7 @@ struct node_space {
     uint64_t metadata_total, metadata_available;
     uint32_t detected_class; /* the map has the class that counts */
     bool has_fast_metadata;
+    uint64_t compaction_room; /* see NodeStatsReply */
 };
 
 /* Zero it; release with cluster_space_clear(). */

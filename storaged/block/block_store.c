@@ -548,6 +548,7 @@ int block_store_stats(struct block_store *store,
     *ret_stats = (struct block_store_stats){
         .total = space.total,
         .available = space.available,
+        .headroom = space.headroom,
         .reserve = store->space.reserve,
         .used = segment_set_allocated(&store->set) + index_size(store),
         .filesystem = store->filesystem,

@@ -296,6 +296,7 @@ struct block_counts {
 struct block_store_stats {
     uint64_t total;       /* bytes of the filesystem */
     uint64_t available;   /* bytes that puts may still take */
+    uint64_t headroom;    /* for those that use the reserve */
     uint64_t reserve;     /* bytes that puts leave free */
     uint64_t used;        /* bytes of segments, and of an index in DIR */
     uint64_t filesystem;  /* equal for stores that share one filesystem */

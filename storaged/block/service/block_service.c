@@ -383,6 +383,7 @@ static void serve_stats(struct rpc_request *request, void *context)
     if (outcome.rc == 0 && !message->instance_only) {
         reply.total = stats.total;
         reply.available = stats.available;
+        reply.compaction_room = stats.headroom;
         reply.used = stats.used;
         reply.filesystem = stats.filesystem;
         reply.n_blocks = stats.n_blocks;

@@ -296,10 +296,12 @@ static bool has_room(const struct move_admission *admission,
     uint64_t kept = move_admission_headroom(node);
 
     if (admission->effect == MOVE_FREES) {
-        /* A full node does not report how much of its reserve is left, so a
-         * move that is complete in itself finds out. */
-        return size <= node->available +
-                           MIN(node->total / RESERVE_DIVISOR, RESERVE_MAX) ||
+        /* `available` omits the reserve and what is set aside, and an older
+         * node reports nothing else. On a full node, a move that is complete in
+         * itself finds out. */
+        return size <= MAX(node->compaction_room,
+                           node->available + MIN(node->total / RESERVE_DIVISOR,
+                                                 RESERVE_MAX)) ||
                copy->policy.is_compressed ||
                (node->available < CLUSTER_SPACE_FULL_BYTES &&
                 admission->left == copy->bytes);
