@@ -12,6 +12,7 @@
 #include "cli/help_options.h"
 #include "cli/output/json.h"
 #include "cli/output/size_text.h"
+#include "cluster/map/cluster_space.h"
 #include "cluster/meta/object_info.h"
 #include "common/array.h"
 #include "common/clock.h"
@@ -54,6 +55,9 @@ struct survey {
     uint64_t n_files;
     uint64_t n_tiered;     /* files that have two tiers */
     uint64_t moving_bytes; /* of those, in objects outside the requested tier */
+    /* Of those bytes: the shards have dropped the request for the hot tier. */
+    uint64_t refused_bytes;
+    uint32_t refused_policy; /* of one of their files */
 };
 
 /* ------------------------------------------------------------------ survey */
@@ -116,6 +120,10 @@ static int add_extent(struct survey *survey,
     if (stored != 0 && policy_has_tiers(page->attr->policy) &&
         survey->batch.tier != NONE && place->tier != survey->batch.tier) {
         survey->moving_bytes += extent->length;
+        if (page->has_no_return) {
+            survey->refused_bytes += extent->length;
+            survey->refused_policy = page->attr->policy;
+        }
     }
     return 0;
 }
@@ -141,7 +149,9 @@ static int add_file(struct survey *survey, uint64_t ino)
 {
     Gabion__GetLayoutRequest request =
         GET_LAYOUT_REQUEST(.ino = ino, .limit = PAGE_EXTENTS,
-                           .reads_compressed = true);
+                           .reads_compressed = true,
+                           .checks_return =
+                               survey->batch.tier == HOT && !survey->is_first);
     uint32_t policy = 0;
     bool is_end = false;
     int rc = 0;
@@ -209,6 +219,7 @@ static int walk(struct survey *survey, const struct tree_path *path)
     survey->places = NULL;
     survey->n_places = 0;
     survey->n_files = survey->n_tiered = survey->moving_bytes = 0;
+    survey->refused_bytes = 0;
     rc = add_inode(survey, path->ino, path->type);
     while (rc == 0 && survey->n_directories > 0) {
         rc = light_client_list(survey->batch.client,
@@ -217,6 +228,35 @@ static int walk(struct survey *survey, const struct tree_path *path)
     }
     survey->is_first = false;
     return rc != 0 ? rc : policy_batch_flush(&survey->batch);
+}
+
+/* A return to the hot tier waits neither for room nor for nodes. */
+static int explain_refusal(const struct survey *survey, struct errmsg *msg)
+{
+    const struct cluster_map *map = survey->call->map;
+    const struct objio_policy hot =
+        policy_to_objio(policy_hot(survey->refused_policy), &map->policy);
+    struct cluster_space space = { 0 };
+    bool lacks_nodes = false;
+
+    if (cluster_space_query(survey->call->rpc, map, &space) == 0) {
+        uint32_t n_up = 0;
+
+        if (hot.disk_class != DISK_CLASS_ANY) {
+            cluster_space_keep_class(&space, map, hot.disk_class);
+        }
+        for (size_t i = 0; i < space.n; i++) {
+            n_up += space.nodes[i].is_known;
+        }
+        lacks_nodes = n_up < MIN(space.n, hot.k + hot.m);
+    }
+    cluster_space_clear(&space);
+    errmsg_set(msg, "%s stays cold, because the hot tier has %s",
+               size_text(survey->refused_bytes).text,
+               lacks_nodes ? "too few nodes up: see gabion status"
+                           : "too little free space: see gabion df, and make "
+                             "room with gabion tier --cold");
+    return lacks_nodes ? -EBUSY : -ENOSPC;
 }
 
 static int await_moves(struct survey *survey,
@@ -228,6 +268,9 @@ static int await_moves(struct survey *survey,
     int rc = 0;
 
     while (rc == 0 && survey->moving_bytes > 0) {
+        if (survey->refused_bytes == survey->moving_bytes) {
+            return explain_refusal(survey, msg);
+        }
         if (survey->moving_bytes < least) {
             least = survey->moving_bytes;
             backoff = backoff_until(clock_mono_ms() + STALLED_MS, POLL_MS);

@@ -15,6 +15,7 @@
 #include "storaged/meta/query/meta_read_cut.h"
 #include "storaged/meta/query/meta_read_inline.h"
 #include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/query/meta_read_rewrite.h"
 
 #define LAYOUT_MAX 8192u
 
@@ -240,6 +241,18 @@ int meta_reader_layout(struct meta_reader *reader,
     return rc;
 }
 
+static int check_return(struct meta_reader *reader,
+                        uint64_t ino,
+                        Gabion__GetLayoutReply *reply)
+{
+    struct meta_rewrite_item note = { .ino = 0 };
+    int rc = meta_read_rewrite_item(reader, ino - 1, &note);
+
+    reply->has_no_return =
+        note.ino != ino || (note.why & META_REWRITE_HOT) == 0;
+    return rc == -ENOENT ? 0 : rc;
+}
+
 static int fill_layout(struct meta_reader *reader,
                        const void *request_ptr,
                        void *reply_ptr)
@@ -253,6 +266,9 @@ static int fill_layout(struct meta_reader *reader,
     }
     if (rc == 0 && request->session != 0) { /* jobs want the committed data */
         rc = meta_reader_check_lease(reader, &inode, request->session);
+    }
+    if (rc == 0 && request->checks_return && request->snapshot == 0) {
+        rc = check_return(reader, request->ino, reply_ptr);
     }
     return rc != 0 ? rc
                    : meta_reader_layout(reader, request, &inode, reply_ptr);

@@ -49,6 +49,10 @@ wait_until 120 is_in hot /t/busy || fail "a file that is often read stays cold"
 wait_until 120 is_in hot /t/open || fail "an open file stays cold"
 is_in cold /t/scanned || fail "one pass has made a file hot"
 
+echo "a return that does not fit names its cause"
+leave_free 44
+expect_error "too little free space" gabion tier /t/scanned --hot --wait
+
 echo "a full tier evicts the others, although a backup holds them"
 gabion backup "$work/backup" >/dev/null
 leave_free 24
