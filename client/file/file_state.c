@@ -323,7 +323,9 @@ static bool choose_inline_locked(enum flush_how how, struct file *file)
     if ((!is_synced && how != HOW_DEFER) || file->flushing.n_objects != 1 ||
         file->flushing.inherited_size > 0 ||
         !log_object_is_short(file->flushing.objects[0], &data, &length) ||
-        length > FILE_INLINE_WRITE_MAX) {
+        length > FILE_INLINE_WRITE_MAX ||
+        (file->flushing.objects[0]->is_reserved &&
+         reserved_room_is_short(file->store, file->policy))) {
         return false;
     }
     return how == HOW_DEFER ||

@@ -14,6 +14,7 @@
 #include "client/data/read_cache.h"
 #include "client/data/stripe_log.h"
 #include "client/file/file.h"
+#include "client/file/reserved_room.h"
 
 /* A bit for the policy of file_store_env(), which is never stored. Blocks are
  * up to LARGE_BLOCK_FACTOR times the cluster's unit, which saves RPCs. */
@@ -37,6 +38,7 @@ struct file_store {
     struct io_window *reads HINT;                   /* owned */
     struct write_memory *memory REBUILT;            /* owned */
     struct read_cache *cache CACHED;                /* owned */
+    struct reserved_room reserved_rooms[DISK_CLASSES] HINT;
     int64_t retry_ms HINT; /* when writeback next retries a stuck file */
     _Atomic bool is_failing TRANSIENT;  /* the last commit attempt failed */
     _Atomic uint64_t n_dirtied REBUILT; /* the last dirty_number */

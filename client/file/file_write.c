@@ -96,11 +96,18 @@ static enum place place_by_content(const struct file *file, uint64_t size)
     return PLACE_SMALL;
 }
 
-/* Where a write that ends at `end` goes. */
-static enum place choose_place(const struct file *file, uint64_t end)
+/* Where a write of [offset, end) goes. */
+static enum place choose_place(const struct file *file,
+                               uint64_t offset,
+                               uint64_t end)
 {
     uint64_t size = file_view_size(&file->view);
 
+    if (end <= FILE_INLINE_MAX &&
+        file_view_count_reserved(&file->view, offset, end - offset) > 0 &&
+        reserved_room_is_short(file->store, file->policy)) {
+        return PLACE_LOG;
+    }
     if (end <= FILE_INLINE_MAX && file->active.small != NULL) {
         return PLACE_SMALL;
     }
@@ -204,9 +211,12 @@ static const struct log_env *choose_env(struct file *file, uint32_t policy)
 /* Start a new object if the file's policy, or the code that the nodes allow,
  * has changed. Choose the block size if a write of `length` bytes begins an
  * object. */
-static int follow_policy(struct file *file, size_t length)
+static int follow_policy(struct file *file, size_t length, bool is_reserved)
 {
-    uint32_t policy = file_store_resolve(file->store, file->policy);
+    uint32_t policy = file_store_resolve(
+        file->store, is_reserved
+                         ? reserved_room_policy(file->store, file->policy)
+                         : file->policy);
     const struct log_env *env = NULL;
 
     if (file->log_policy == policy &&
@@ -233,10 +243,14 @@ static int write_log(struct file *file, const struct request *request)
     size_t moving = file->active.small_size;
     size_t reserved =
         file_view_count_reserved(&file->view, request->offset, request->length);
+    bool is_stray; /* other bytes join an object with reserved ones */
     int rc;
 
     stripe_log_limit(&file->log);
-    rc = follow_policy(file, request->length + moving);
+    is_stray = reserved == 0 && file->log.current != NULL &&
+               file->log.current->is_reserved;
+    rc =
+        follow_policy(file, request->length + moving, reserved > 0 || is_stray);
     if (rc != 0 || overwrite(file, request)) {
         return rc;
     }
@@ -244,7 +258,12 @@ static int write_log(struct file *file, const struct request *request)
         return NEED_FLUSH;
     }
     stripe_log_classify(&file->log, request->length, reserved);
-    rc = stripe_log_reserve(&file->log, request->length + moving);
+    if (is_stray && file->log.current == NULL) {
+        rc = follow_policy(file, request->length + moving, false);
+    }
+    if (rc == 0) {
+        rc = stripe_log_reserve(&file->log, request->length + moving);
+    }
     if (rc == 0 && reserved > 0) {
         stripe_log_use_set_aside(&file->log);
     }
@@ -287,7 +306,7 @@ static int try_write(struct file *file, struct request *request, bool append_to)
         return -EFBIG;
     }
     end = request->offset + request->length;
-    place = choose_place(file, end);
+    place = choose_place(file, request->offset, end);
     if (place == PLACE_UNKNOWN) {
         return NEED_LAYOUT;
     }
@@ -392,6 +411,9 @@ static void admit(struct file *file, uint64_t offset, size_t length)
 
     if (file_count_reserved(file, offset, length, &reserved) != 0) {
         reserved = MIN(reserved, length);
+    }
+    if (reserved > 0) {
+        reserved_room_take(store, file->policy, reserved);
     }
     if (env != NULL && reserved < length) {
         write_room_admit(env, length - reserved, commit_all, store);

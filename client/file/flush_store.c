@@ -17,12 +17,17 @@
 /* That of the file's present policy, with ordinary blocks; NULL without memory.
  */
 static const struct log_env *pack_env(const struct flush *flush,
-                                      const struct flush_item *item)
+                                      const struct flush_item *item,
+                                      bool is_reserved)
 {
-    const struct log_env *env = file_store_env(
-        flush->store,
-        file_store_resolve(flush->store, file_policy(item->file)));
+    struct file_store *store = flush->store;
+    uint32_t policy = file_policy(item->file);
+    const struct log_env *env;
 
+    if (is_reserved) {
+        policy = reserved_room_policy(store, policy);
+    }
+    env = file_store_env(store, file_store_resolve(store, policy));
     return env != NULL ? log_env_fit(env) : NULL;
 }
 
@@ -31,7 +36,8 @@ static int pack_object(struct flush *flush, struct flush_object *object)
     const uint8_t *data;
     size_t length;
     uint64_t size;
-    const struct log_env *env = pack_env(flush, object->item);
+    const struct log_env *env =
+        pack_env(flush, object->item, object->log->is_reserved);
     int rc = 0;
 
     if (!log_object_is_short(object->log, &data, &length) ||
@@ -88,7 +94,7 @@ static void pack_small_files(struct flush *flush)
             pending->n_objects > 0 || !may_pack(flush, item) ||
             log_object_size(flush->pack) + pending->small_size >
                 MIN(PACK_TOTAL_MAX, env->object_size_max) ||
-            pack_env(flush, item) != env) {
+            pack_env(flush, item, false) != env) {
             continue;
         }
         item->is_small_packed =

@@ -27,6 +27,7 @@ client_sources += files(
   'layout_fetch.c',
   'layout_read.c',
   'legacy_unsynced.c',
+  'reserved_room.c',
   'short_object.c',
   'sync_route.c',
 )
