@@ -8,6 +8,7 @@
 #include "cluster/meta/stored_coding.h"
 
 #include "client/fs/fs_impl.h"
+#include "client/fs/fs_reserve.h"
 
 #define REFUSAL_XATTR "gabion.policy.refusal"
 #define STORED_XATTR  "gabion.policy.stored"
@@ -51,6 +52,7 @@ static int set_policy(const struct fs_caller *caller,
                       bool may_decrypt)
 {
     struct client *client = caller->client;
+    struct fs_reservation reservation = { .is_claimed = false };
     struct errmsg msg = { "" };
     uint32_t policy;
     int rc;
@@ -69,7 +71,12 @@ static int set_policy(const struct fs_caller *caller,
     if (policy_is_encrypted(attr->policy) && !may_decrypt) {
         policy = policies_encrypt(&client->policies, policy);
     }
-    return fs_submit_policy(client, inode, policy);
+    rc = fs_reserve_begin_policy(client, inode, policy, &reservation);
+    if (rc == 0) {
+        rc = fs_submit_policy(client, inode, policy);
+    }
+    fs_reserve_end_policy(client, inode, &reservation);
+    return rc;
 }
 
 int fs_set_policy_xattr(const struct fs_caller *caller,

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "common/feature.h"
+#include "common/object/policy.h"
 #include "common/thread/backoff.h"
 #include "proto/stubs.pb-c.h"
 
@@ -66,10 +67,12 @@ static int await_room(struct client *client,
     return size <= room ? 0 : -ENOSPC;
 }
 
-static int claim(struct fs_file *handle, uint32_t policy, uint64_t size)
+static int claim(struct client *client,
+                 const struct inode *inode,
+                 uint32_t policy,
+                 uint64_t size)
 {
-    struct client *client = handle->client;
-    uint64_t ino = inode_number(handle->inode);
+    uint64_t ino = inode_number(inode);
 
     return CALL_RESERVE(meta_to_inode(client->meta, ino), NULL,
                         .session = session_number(client->session), .ino = ino,
@@ -100,7 +103,7 @@ int fs_reserve_begin(struct fs_file *handle,
     }
     rc = length > room ? await_room(client, policy, length, room) : 0;
     if (rc == 0) {
-        rc = claim(handle, policy, length);
+        rc = claim(client, handle->inode, policy, length);
         reservation->is_claimed = rc == 0;
     }
     return rc == -EAGAIN ? 0 : rc; /* the shard has too many claims */
@@ -110,7 +113,66 @@ int fs_reserve_begin(struct fs_file *handle,
 void fs_reserve_end(struct fs_file *handle, struct fs_reservation *reservation)
 {
     if (reservation->is_claimed && file_flush_keep_errors(handle->file) == 0) {
-        (void)claim(handle, 0, 0);
+        (void)claim(handle->client, handle->inode, 0, 0);
     }
     quota_charge_end(&reservation->charge);
+}
+
+/* The bytes of a reservation that its present space does not cover under
+ * `policy`. That space is in the cold tier. */
+static uint64_t count_uncovered(struct client *client,
+                                const Gabion__Attr *attr,
+                                uint32_t policy)
+{
+    uint32_t usual = policies_get_default(&client->policies);
+    uint32_t from = policy_cold(attr->policy != 0 ? attr->policy : usual);
+    uint32_t to = policy_cold(policy != 0 ? policy : usual);
+    uint64_t size = MIN(attr->reserved, UINT64_MAX / EC_BLOCKS_MAX / EC_K_MAX);
+    uint64_t covered = size * (policy_k(from) + policy_m(from)) * policy_k(to) /
+                       policy_k(from) / (policy_k(to) + policy_m(to));
+
+    return policy_class(from) == policy_class(to) ? size - MIN(size, covered)
+                                                  : size;
+}
+
+int fs_reserve_begin_policy(struct client *client,
+                            struct inode *inode,
+                            uint32_t policy,
+                            struct fs_reservation *reservation)
+{
+    uint64_t ino = inode_number(inode);
+    uint32_t shard = meta_client_shard(client->meta, ino);
+    Gabion__Attr attr;
+    uint64_t size;
+    uint64_t room;
+    int rc = fs_attr_pending(client, ino, &attr);
+
+    if (rc != 0 || attr.reserved == 0 ||
+        session_feature_level(client->session, shard) <
+            FEATURE_LEVEL_DORMANCY) {
+        return rc;
+    }
+    size = count_uncovered(client, &attr, policy);
+    if (size == 0) {
+        return 0;
+    }
+    room = statfs_cache_room(&client->statfs, policy, size);
+    if (statfs_cache_may_defer(&client->statfs, size, room)) {
+        return 0;
+    }
+    rc = size > room ? await_room(client, policy, size, room) : 0;
+    if (rc == 0) {
+        rc = claim(client, inode, policy, size);
+        reservation->is_claimed = rc == 0;
+    }
+    return rc == -EAGAIN ? 0 : rc; /* the shard has too many claims */
+}
+
+void fs_reserve_end_policy(struct client *client,
+                           struct inode *inode,
+                           const struct fs_reservation *reservation)
+{
+    if (reservation->is_claimed && session_flush_all(client->session) == 0) {
+        (void)claim(client, inode, 0, 0);
+    }
 }

@@ -23,3 +23,13 @@ MUST_CHECK int fs_reserve_begin(struct fs_file *handle,
 
 /* Call for any reservation, whether or not it has begun or was made. */
 void fs_reserve_end(struct fs_file *handle, struct fs_reservation *reservation);
+
+/* Call these around a change of the inode's policy. They find the room that its
+ * reservation then needs in addition. Additional errors: -ENOSPC */
+MUST_CHECK int fs_reserve_begin_policy(struct client *client,
+                                       struct inode *inode,
+                                       uint32_t policy,
+                                       struct fs_reservation *reservation);
+void fs_reserve_end_policy(struct client *client,
+                           struct inode *inode,
+                           const struct fs_reservation *reservation);

@@ -54,6 +54,11 @@ static void explain(const char *path, int error, struct errmsg *msg)
                    "%s: the cluster has not reached the feature level for this "
                    "policy: upgrade and start all nodes, then try again",
                    path);
+    } else if (error == ENOSPC) {
+        errmsg_set(msg,
+                   "%s: no space for this policy, which also applies to the "
+                   "file's preallocated ranges: see gabion df",
+                   path);
     } else if (error == EOPNOTSUPP || error == ENODATA) {
         errmsg_set(msg, "%s is not on a gabion mount", path);
     } else {
