@@ -75,11 +75,14 @@ void object_accounts_add(const Gabion__ObjectUse *use,
         return;
     }
     assert(usual->k > 0 && used + snapshots + trash <= held);
+    if (use->is_kept) {
+        snapshots = trash = 0;
+    }
     add_live(use, files, usual, sizes);
     sizes[ACCOUNT_REMOVED] += on_disk(use, used - files);
     sizes[ACCOUNT_SNAPSHOTS] += on_disk(use, snapshots);
     sizes[ACCOUNT_TRASH] += on_disk(use, trash);
-    sizes[ACCOUNT_BOTH] += on_disk(use, held - used - snapshots - trash);
+    sizes[ACCOUNT_SEVERAL] += on_disk(use, held - used - snapshots - trash);
     sizes[use->is_kept ? ACCOUNT_BACKUP : ACCOUNT_DEAD] +=
         on_disk(use, use->size - held);
     sizes[ACCOUNT_DELETABLE] +=

@@ -11,16 +11,20 @@ enum account {
     ACCOUNT_DATA,      /* of files with a name; what clones share counts once */
     ACCOUNT_PARITY,    /* of that data */
     ACCOUNT_NARROW,    /* its parity beyond that of the default policy */
-    ACCOUNT_METADATA,  /* with inline data, indexes and the headers of blocks */
+    ACCOUNT_METADATA,  /* with live inline data, indexes and block headers */
     ACCOUNT_SNAPSHOTS, /* what deleting all snapshots frees */
     ACCOUNT_TRASH,     /* what emptying the trash frees */
-    ACCOUNT_BOTH,      /* what is freed only by doing both */
     ACCOUNT_BACKUP,    /* what only the hold of a backup keeps */
+    ACCOUNT_SEVERAL,   /* what two or all of those three keep */
     ACCOUNT_REMOVED,   /* of files that are removed, but may be open */
     ACCOUNT_DEAD,      /* what nothing refers to, or not yet */
     ACCOUNTS_ON_DISK,  /* the number of those above, which do not overlap */
     /* The part of the first three that no snapshot keeps. */
     ACCOUNT_DELETABLE = ACCOUNTS_ON_DISK,
+    /* Only in replies: the inline data of one replica for these accounts. */
+    ACCOUNT_INLINE_SNAPSHOTS,
+    ACCOUNT_INLINE_TRASH,
+    ACCOUNT_INLINE_SEVERAL,
     ACCOUNTS
 };
 

@@ -16,11 +16,13 @@
 struct survey {
     uint64_t plain[ACCOUNTS];
     uint64_t compressed[ACCOUNTS]; /* as if they were not */
+    uint64_t inlined[ACCOUNTS];    /* parts of the nodes' metadata */
     struct shared {
         Gabion__ObjectUse *use; /* owned */
     } * shared;                 /* owned */
     size_t n_shared;
     size_t capacity;
+    bool has_reply;
     bool is_partial;
 };
 
@@ -35,8 +37,15 @@ DEFINE_ORDER(by_start, struct object_span, span, span->from);
 
 /* ------------------------------------------------------------------- shards */
 
+static uint64_t plain_of(const Gabion__ReadAccountsReply *reply, size_t index)
+{
+    return index < reply->n_plain ? reply->plain[index] : 0;
+}
+
 /* Errors: -ENOMEM */
-static int take_page(struct survey *survey, Gabion__ReadAccountsReply *reply)
+static int take_page(struct survey *survey,
+                     size_t n_replicas,
+                     Gabion__ReadAccountsReply *reply)
 {
     if (reply->n_shared > 0 &&
         ARRAY_RESERVE(&survey->shared, &survey->capacity,
@@ -47,16 +56,24 @@ static int take_page(struct survey *survey, Gabion__ReadAccountsReply *reply)
         survey->shared[survey->n_shared++].use =
             reply->shared[--reply->n_shared];
     }
-    for (size_t i = 0; i < ACCOUNTS; i++) {
-        survey->plain[i] += i < reply->n_plain ? reply->plain[i] : 0;
+    for (size_t i = 0; i <= ACCOUNT_DELETABLE; i++) {
+        survey->plain[i] += plain_of(reply, i);
         survey->compressed[i] +=
             i < reply->n_compressed ? reply->compressed[i] : 0;
     }
+    survey->inlined[ACCOUNT_SNAPSHOTS] +=
+        n_replicas * plain_of(reply, ACCOUNT_INLINE_SNAPSHOTS);
+    survey->inlined[ACCOUNT_TRASH] +=
+        n_replicas * plain_of(reply, ACCOUNT_INLINE_TRASH);
+    survey->inlined[ACCOUNT_SEVERAL] +=
+        n_replicas * plain_of(reply, ACCOUNT_INLINE_SEVERAL);
+    survey->has_reply = true;
     return 0;
 }
 
 /* Read the first page, and further ones until the deadline. */
 static int survey_shard(struct leader_call *call,
+                        size_t n_replicas,
                         int64_t deadline_ms,
                         struct survey *survey,
                         struct space_accounts *accounts)
@@ -74,10 +91,9 @@ static int survey_shard(struct leader_call *call,
         if (rc != 0) {
             break;
         }
-        rc = take_page(survey, reply);
+        rc = take_page(survey, n_replicas, reply);
         after = (struct object_id){ reply->after_session, reply->after_serial };
-        accounts->preallocated +=
-            reply->reserved + reply->reserved / usual->k * usual->m;
+        accounts->preallocated += reply->reserved;
         accounts->has_trash |= reply->has_trash;
         gabion__read_accounts_reply__free_unpacked(reply, NULL);
     } while (rc == 0 && after.session != 0 && clock_mono_ms() < deadline_ms);
@@ -105,6 +121,7 @@ static int survey_shards(struct rpc_client *rpc,
             rc = survey_shard(
                 LEADER_CALL(rpc, status->map, .shard = i, .timeout_ms = CALL_MS,
                             .attempt_ms = CALL_MS, .first_node = leader->node),
+                status->shards[i].n_replicas,
                 now_ms +
                     (deadline_ms - now_ms) / (int64_t)(status->n_shards - i),
                 survey, accounts);
@@ -206,6 +223,18 @@ static uint64_t add_nodes(const struct cluster_status *status,
     return MAX(blocks, MIN(expected, blocks + blocks / n_up * n_down));
 }
 
+static void move_inlined(const struct survey *survey,
+                         struct space_accounts *accounts)
+{
+    for (size_t i = 0; i < ACCOUNTS_ON_DISK; i++) {
+        uint64_t size =
+            MIN(survey->inlined[i], accounts->sizes[ACCOUNT_METADATA]);
+
+        accounts->sizes[ACCOUNT_METADATA] -= size;
+        accounts->sizes[i] += size;
+    }
+}
+
 /* Only the nodes know how much compression has saved, and which blocks they
  * have lost. Blocks that no object explains are dead, or not committed yet. */
 static void balance(const struct cluster_status *status,
@@ -227,6 +256,7 @@ static void balance(const struct cluster_status *status,
     add_scaled(accounts, survey->plain, plain);
     add_scaled(accounts, survey->compressed, compressed);
     accounts->sizes[ACCOUNT_DEAD] += blocks - plain - compressed;
+    move_inlined(survey, accounts);
     accounts->total = sum_on_disk(accounts->sizes);
     accounts->is_estimate |= survey->is_partial;
 }
@@ -251,9 +281,15 @@ int space_accounts_query(struct rpc_client *rpc,
         protobuf_c_message_free_unpacked(&survey.shared[i].use->base, NULL);
     }
     free(survey.shared);
-    if (rc == 0 &&
-        sum_on_disk(survey.plain) + sum_on_disk(survey.compressed) == 0) {
+    if (rc == 0 && !survey.has_reply && shard_rc != -EHOSTUNREACH) {
         rc = shard_rc;
+    }
+    /* No object can stand in for the rest, so live data does. */
+    if (survey.is_partial &&
+        sum_on_disk(survey.plain) + sum_on_disk(survey.compressed) == 0) {
+        survey.plain[ACCOUNT_DATA] = status->map->policy.k;
+        survey.plain[ACCOUNT_PARITY] = status->map->policy.m;
+        survey.plain[ACCOUNT_DELETABLE] = sum_on_disk(survey.plain);
     }
     if (rc == 0) {
         balance(status, &survey, ret_accounts);

@@ -7,7 +7,7 @@
 struct space_accounts {
     uint64_t sizes[ACCOUNTS]; /* bytes on the disks, by enum account */
     uint64_t total;           /* of the ACCOUNTS_ON_DISK: the nodes' files */
-    /* Set aside but not written, with the parity of the default policy. */
+    /* Set aside but not written, with the parity of each file's policy. */
     uint64_t preallocated;
     uint64_t backup_ms; /* until the last hold of a backup ends; 0: none */
     bool has_trash;     /* removed files may go to the trash */
@@ -21,7 +21,7 @@ struct space_accounts {
  * an administrator or a node.
  *
  * Errors: -EOPNOTSUPP the cluster is below FEATURE_LEVEL_DORMANCY; -ENOMEM;
- * those of leader_call_run(), if no shard has reported any object */
+ * that with which the shards refuse, as -EACCES */
 MUST_CHECK int space_accounts_query(struct rpc_client *rpc,
                                     const struct cluster_status *status,
                                     int64_t timeout_ms,

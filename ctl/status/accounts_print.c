@@ -26,13 +26,15 @@ static const struct line {
     [ACCOUNT_TRASH] = { "trash", "only in the trash",
                         "when it expires, or by gabion trash empty",
                         "empty the trash" },
-    [ACCOUNT_BOTH] = { "snapshots_and_trash", "in snapshots and the trash",
-                       "by deleting it from both",
-                       "delete snapshots and empty the trash" },
     [ACCOUNT_BACKUP] = { "backup", "only held by a backup",
                          "by the next one, or gabion backup --release",
                          "run gabion backup --release" },
-    [ACCOUNT_REMOVED] = { "removed", "removed files", "when they are closed",
+    [ACCOUNT_SEVERAL] = { "snapshots_and_trash", "in several of those three",
+                          "only by all of their remedies together",
+                          "delete snapshots, empty the trash and release the "
+                          "backup" },
+    [ACCOUNT_REMOVED] = { "removed", "removed files",
+                          "when they are closed, and no backup holds them",
                           "close the files that are removed" },
     [ACCOUNT_DEAD] = { "dead", "dead bytes",
                        "automatically, and sooner if space is short",
@@ -55,8 +57,9 @@ static void list_lines(const struct space_accounts *accounts,
     }
     report(accounts->total, "in all", NULL, context);
     report(accounts->preallocated, "preallocated, in addition",
-           accounts->preallocated > 0 ? "by truncating or deleting those files"
-                                      : NULL,
+           accounts->preallocated > 0
+               ? "by truncating or deleting those files, also from the trash"
+               : NULL,
            context);
 }
 
@@ -148,8 +151,9 @@ struct errmsg accounts_advise(const struct cluster_status *status)
         }
     }
     if (accounts->preallocated >= least) {
-        add_advice(&list, "truncate preallocated files",
-                   accounts->preallocated);
+        errmsg_set(&text, "truncate preallocated files%s",
+                   accounts->has_trash ? " and empty the trash" : "");
+        add_advice(&list, text.text, accounts->preallocated);
     }
     if (accounts->sizes[ACCOUNT_DELETABLE] >= least) {
         errmsg_set(&text, "delete files%s%s",

@@ -7,7 +7,6 @@
 #include "cli/output/usage_text.h"
 #include "cluster/health/bottleneck.h"
 #include "cluster/map/cluster_space.h"
-#include "common/clock.h"
 #include "common/config.h"
 #include "ctl/status/accounts_print.h"
 #include "ctl/status/space_use.h"
@@ -16,6 +15,7 @@
 
 #define STATS_TIMEOUT_MS 2000
 #define ACCOUNTS_MS      10000
+#define ELECTION_MS      3000
 
 /* The data that only backups need. */
 struct kept {
@@ -135,7 +135,7 @@ int df_show(struct rpc_client *rpc,
 {
     struct cluster_status status;
     int rc =
-        status_collect(rpc, map, clock_mono_ms() + STATS_TIMEOUT_MS, &status);
+        status_collect_stable(rpc, map, STATS_TIMEOUT_MS, ELECTION_MS, &status);
 
     if (rc != 0) {
         errmsg_set(msg, "cannot query the shards: %s", err_text(rc));

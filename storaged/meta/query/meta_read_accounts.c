@@ -10,6 +10,7 @@
 #include "common/array.h"
 #include "common/feature.h"
 #include "common/object/objio.h"
+#include "common/object/policy.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/state/set_aside.h"
@@ -17,25 +18,48 @@
 /* A page ends with the object at which it has this many objects and extents. */
 #define PAGE_ROWS 8192u
 
+/* At most this many inline extents are examined, and as many old ones. The rest
+ * stays metadata. */
+#define INLINE_ROWS 65536u
+
 /* clang-format off */
+/* An object counts as kept if a hold would keep it once it died (meta_hold.h). */
 static const char objects_query[] =
     "SELECT session, serial, size, k, m, missing, unit,"
-    " EXISTS (SELECT 1 FROM kept WHERE session = o.session AND serial = o.serial),"
+    " EXISTS (SELECT 1 FROM kept WHERE session = o.session AND serial = o.serial)"
+    " OR EXISTS (SELECT 1 FROM hold WHERE left_ms > 0"
+    " AND (sealed IS NULL OR o.born <= sealed)),"
     " EXISTS (SELECT 1 FROM loan WHERE session = o.session AND serial = o.serial)"
     " FROM object o WHERE (session, serial) > (?1, ?2) AND live > 0"
     " ORDER BY session, serial";
 
-/* The spans of the object (?1, ?2), with the bits of enum holder. The extents of
- * a file without a name die in the epoch in which it has lost the last one. */
+/* The bits of enum holder for the extent e of the inode i. The extents of a file
+ * without a name die in the epoch in which it has lost the last one. */
+#define HOLDERS \
+    "iif(i.nlink > 0, 1, iif(i.orphan <> 0, 2, 4)) + 8 * (" \
+    HISTORY_LAST_SEER("e.ino", "e.born", "iif(i.nlink > 0, 1 << 62, i.born)") \
+    " IS NOT NULL)"
+
+/* The spans of the object (?1, ?2). */
 static const char spans_query[] =
-    "SELECT object_offset, length, iif(i.nlink > 0, 1, iif(i.orphan <> 0, 2, 4))"
-    " + 8 * (" HISTORY_LAST_SEER("e.ino", "e.born",
-                                 "iif(i.nlink > 0, 1 << 62, i.born)")
-    " IS NOT NULL) FROM extent e JOIN inode i ON i.ino = e.ino"
+    "SELECT object_offset, length, " HOLDERS
+    " FROM extent e JOIN inode i ON i.ino = e.ino"
     " WHERE session = ?1 AND serial = ?2 AND session <> 0"
     " UNION ALL SELECT object_offset, length, 8 FROM old_extent"
     " WHERE session = ?1 AND serial = ?2 AND session <> 0"
     " AND " HISTORY_LAST_SEER("ino", "born", "died") " IS NOT NULL ORDER BY 1";
+
+/* Sums of the inline data of the trash and of snapshots, with their holders. */
+static const char inline_query[] =
+    "SELECT sum(e.length), " HOLDERS
+    " FROM (SELECT ino, offset FROM inline_data LIMIT ?1) d"
+    " CROSS JOIN inode i ON i.ino = d.ino"
+    " CROSS JOIN extent e ON e.ino = d.ino AND e.offset = d.offset"
+    " WHERE i.nlink = 0 AND i.orphan = 0 GROUP BY 2"
+    " UNION ALL SELECT sum(length), 8 FROM (SELECT ino, born, died, length"
+    " FROM old_extent INDEXED BY old_extent_inline"
+    " WHERE session = 0 AND length > 64 LIMIT ?1)"
+    " WHERE " HISTORY_LAST_SEER("ino", "born", "died") " IS NOT NULL";
 /* clang-format on */
 
 static_assert(HOLDER_FILE == 1 && HOLDER_REMOVED == 2 && HOLDER_TRASH == 4 &&
@@ -57,7 +81,6 @@ int meta_read_reserved(
     rc = meta_sql_query(&reader->sql,
                         "SELECT policy, min(total(reserved), ?1) FROM inode"
                         " INDEXED BY inode_reserved WHERE reserved > 0"
-                        " AND (nlink > 0 OR orphan <> 0)"
                         " GROUP BY 1 ORDER BY 2 DESC LIMIT ?2",
                         SQL_VALUES(SET_ASIDE_MAX, META_RESERVED_POLICIES_MAX),
                         &rows);
@@ -169,18 +192,39 @@ static int add_object(struct page *page, sqlite3_stmt *row)
     return 0;
 }
 
-static int add_totals(struct meta_reader *reader,
-                      Gabion__ReadAccountsReply *reply)
+static int add_inline(struct meta_reader *reader, uint64_t sizes[ACCOUNTS])
 {
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_sql_query(&reader->sql, inline_query, SQL_VALUES(INLINE_ROWS),
+                            &rows);
+
+    SQL_FOR_ROWS (rows, &rc) {
+        uint64_t holders = meta_sql_u64(rows, 1);
+
+        sizes[holders == HOLDER_SNAPSHOT ? ACCOUNT_INLINE_SNAPSHOTS
+              : holders == HOLDER_TRASH  ? ACCOUNT_INLINE_TRASH
+                                         : ACCOUNT_INLINE_SEVERAL] +=
+            meta_sql_u64(rows, 0);
+    }
+    return rc;
+}
+
+static int add_totals(struct page *page)
+{
+    uint32_t usual = policy_pack(page->request->k, page->request->m);
     struct meta_reserved sums[META_RESERVED_POLICIES_MAX];
     size_t n;
-    int rc = meta_read_reserved(reader, sums, &n);
+    int rc = meta_read_reserved(page->reader, sums, &n);
 
     for (size_t i = 0; i < n; i++) {
-        reply->reserved += sums[i].size;
+        uint32_t tier = policy_cold(sums[i].policy);
+
+        tier = policy_k(tier) != 0 ? tier : usual;
+        page->reply->reserved +=
+            sums[i].size + sums[i].size / policy_k(tier) * policy_m(tier);
     }
-    reply->has_trash = trash_is_on(reader->db);
-    return rc;
+    page->reply->has_trash = trash_is_on(page->reader->db);
+    return rc != 0 ? rc : add_inline(page->reader, page->reply->plain);
 }
 
 static int read_page(struct page *page)
@@ -188,14 +232,18 @@ static int read_page(struct page *page)
     const Gabion__ReadAccountsRequest *request = page->request;
     Gabion__ReadAccountsReply *reply = page->reply;
     sqlite3_stmt *rows = NULL;
-    int rc = request->after_session == 0 ? add_totals(page->reader, reply) : 0;
+    int rc;
 
     reply->plain = calloc(ACCOUNTS, sizeof *reply->plain);
     reply->compressed = calloc(ACCOUNTS, sizeof *reply->compressed);
-    if (rc != 0 || reply->plain == NULL || reply->compressed == NULL) {
-        return rc != 0 ? rc : -ENOMEM;
+    if (reply->plain == NULL || reply->compressed == NULL) {
+        return -ENOMEM;
     }
     reply->n_plain = reply->n_compressed = ACCOUNTS;
+    rc = request->after_session == 0 ? add_totals(page) : 0;
+    if (rc != 0) {
+        return rc;
+    }
     rc = meta_sql_query(
         &page->reader->sql, objects_query,
         SQL_VALUES(request->after_session, request->after_serial), &rows);

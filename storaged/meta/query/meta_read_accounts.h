@@ -13,7 +13,8 @@ struct meta_reserved {
     uint64_t size;
 };
 
-/* List the largest sums. A file in the trash is not written, so it has none. */
+/* List the largest sums. They include the files in the trash, which may be open
+ * or be restored. */
 MUST_CHECK int meta_read_reserved(
     struct meta_reader *reader,
     struct meta_reserved ret_sums[META_RESERVED_POLICIES_MAX],

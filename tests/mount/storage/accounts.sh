@@ -41,6 +41,8 @@ put a/other 16
 put a/other 1 seek=3
 fallocate -l 8M "$mnt/a/preallocated"
 await_accounts data=32 parity=16 dead=1.5 preallocated=12 snapshots=0
+gabion policy "$mnt/a/preallocated" copies:3
+await_accounts preallocated=24
 
 echo "snapshots keep only what no clone has"
 gabion snapshot create / first >/dev/null
@@ -57,6 +59,29 @@ await_accounts data=0 snapshots=27 trash=3 snapshots_and_trash=21
 gabion df | contains -E '27.* only in snapshots .*gabion snapshot delete' || fail "$(gabion df)"
 gabion snapshot delete /@first >/dev/null
 await_accounts snapshots=0 trash=24 snapshots_and_trash=0
+
+echo "the trash keeps reservations, and small files on each of five replicas"
+gabion trash empty / >/dev/null
+fallocate -l 8M "$mnt/preallocated"
+for i in {1..32}; do
+    dd if=/dev/urandom of="$mnt/d/$i" bs=16K count=1 conv=fsync status=none
+done
+gabion snapshot create / second >/dev/null
+rm "$mnt"/preallocated "$mnt"/d/{1..16}
+await_accounts preallocated=12 snapshots_and_trash=1.25
+gabion snapshot delete /@second >/dev/null
+rm "$mnt"/d/*
+await_accounts trash=2.5 snapshots_and_trash=0
+
+echo "what a backup holds too is not freed by emptying the trash"
+gabion trash empty / >/dev/null
+put held 4
+gabion backup "$work/first" >/dev/null
+put newer 2
+rm "$mnt"/{held,newer}
+await_accounts trash=3 snapshots_and_trash=6 backup=0 preallocated=0
+gabion backup --release >/dev/null
+await_accounts trash=9 snapshots_and_trash=0
 
 echo "a backup's hold, and a removed file that is open"
 gabion trash empty / >/dev/null
@@ -75,6 +100,7 @@ await_accounts backup=0 removed=0
 echo "an outage"
 cluster kill 5
 cluster kill 6
+gabion df --json | jq -e .accounts.is_estimate >/dev/null || fail "no accounts during an election"
 put narrow 8
 await_accounts data=8 parity=4 narrow=4
 gabion df | contains "(estimated)" || fail "$(gabion df)"
