@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
@@ -25,16 +26,26 @@
  * fraction of the reserve. That is half of what makes_room allows. */
 #define OVERDRAFT_DIVISOR 8u
 
+/* Small synced writes also grow the write-ahead logs, by up to this much. */
+#define LOGS_SIZE (UINT64_C(6) << 20)
+
 static uint64_t above(uint64_t bytes, uint64_t floor)
 {
     return bytes > floor ? bytes - floor : 0;
+}
+
+/* On a small disk, the overdraft does not cover the logs. */
+static uint64_t room_for_logs(const struct space *space, uint64_t granted)
+{
+    return MIN(granted, above(LOGS_SIZE, space->reserve / OVERDRAFT_DIVISOR));
 }
 
 int space_measure(struct space *space, struct space_usage *ret_figures)
 {
     struct statvfs fs;
     uint64_t kept = space->reserve - space->reserve / 4;
-    uint64_t aside = set_aside_total(space->aside);
+    uint64_t granted = set_aside_total(space->aside);
+    uint64_t aside = granted + room_for_logs(space, granted);
     uint64_t free_bytes;
 
     if (fstatvfs(space->fd, &fs) < 0) {
@@ -49,7 +60,7 @@ int space_measure(struct space *space, struct space_usage *ret_figures)
         aside > 0 ? above(free_bytes,
                           space->reserve - space->reserve / OVERDRAFT_DIVISOR)
                   : 0;
-    ret_figures->is_overdrawn = aside > above(free_bytes, space->reserve);
+    ret_figures->is_overdrawn = granted > above(free_bytes, space->reserve);
     return 0;
 }
 
