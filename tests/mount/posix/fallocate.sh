@@ -20,6 +20,11 @@ has_available() {
     [ "$(df --output=avail -B1M "$mnt" | tail -1)" -ge "$1" ]
 }
 
+# stored: the bytes of file data in objects
+stored() {
+    gabion df --json | jq .accounts.data
+}
+
 echo "nodes on one filesystem become full together"
 up_and_mount
 expect_error "No space left" fallocate -l $(($(df --output=avail -B1 "$mnt" | tail -1) * 7 / 5)) "$mnt/file"
@@ -41,6 +46,11 @@ echo "the policy of the file counts"
 setfattr -n gabion.policy -v copies:1 "$mnt/single"
 fallocate -l 70M "$mnt/single"
 expect_error "No space left" fallocate -l 30M "$mnt/file"
+expect_error "no space for this policy" gabion policy "$mnt/single" copies:3
+[[ $(gabion policy "$mnt/single") == *copies:1* ]] || fail "a refused policy is set"
+truncate -s 0 "$mnt/single"
+fallocate -l 10M "$mnt/single"
+gabion policy "$mnt/single" copies:3
 truncate -s 0 "$mnt/single"
 wait_until 90 has_available 40 || fail "a truncation frees nothing: $(gabion df)"
 
@@ -48,17 +58,40 @@ echo "another mount fills the cluster, but not the granted ranges"
 mkdir "$work/m2"
 cluster mount "$work/m2" >/dev/null
 head -c 10M /dev/urandom >"$work/data"
+touch "$mnt/granted"
+gabion policy "$mnt/granted" copies:3 --cold ec:2+1 --after 30d
 fallocate -l 10M "$mnt/granted"
+fallocate -l 8K "$mnt/small"
+fallocate -l 256K "$mnt/wal"
+mkdir "$mnt/kept"
+gabion trash set /kept --keep 1d >/dev/null
+fallocate -l 10M "$mnt/kept/restored"
+rm "$mnt/kept/restored"
 fallocate --keep-size -l 10M "$mnt/log"
 ! dd if=/dev/urandom of="$work/m2/filler" bs=1M count=70 conv=fsync status=none 2>/dev/null || fail "70 MiB fit"
 await_status "s['writes']['data'] == 'fail'"
 [[ $(gabion status) == *"truncate preallocated files"* ]] || fail "wrong advice: $(gabion status)"
+
+echo "then they cost no more than was set aside: nothing goes inline or to a hot tier"
+before=$(stored)
+for name in small wal; do
+    dd if="$work/data" of="$mnt/$name" bs=8K count=$(($(stat -c %s "$mnt/$name") / 8192)) \
+        oflag=sync conv=notrunc status=none
+done
+[ $(($(stored) - before)) -ge $((260 << 10)) ] || fail "synced writes are inline: $(gabion df)"
+gabion trash restore /kept/restored >/dev/null
+dd if="$work/data" of="$mnt/kept/restored" bs=1M conv=notrunc,fsync status=none
 dd if="$work/data" of="$work/m2/granted" bs=64K conv=notrunc,fsync status=none
 dd if="$work/data" of="$mnt/log" bs=1M oflag=append,sync conv=notrunc status=none
 cmp "$work/data" "$mnt/granted"
+gabion tier /granted --json | jq -e '.hot_bytes == 0' >/dev/null || fail "$(gabion tier /granted)"
+cmp -n 256K "$work/data" "$work/m2/wal"
+cmp -n 8K "$work/data" "$work/m2/small"
 cmp "$work/data" "$work/m2/log"
 check_metadata
-rm "$work"/m2/{filler,granted,log}
+gabion trash set /kept --off >/dev/null
+rm -r "$work"/m2/{filler,granted,log,small,wal,kept}
+gabion trash empty / >/dev/null
 cluster umount "$work/m2"
 wait_until 120 has_available 35 || fail "the space does not return: $(gabion df)"
 
