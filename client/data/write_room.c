@@ -36,8 +36,9 @@
 #define CLEANING_MS 250
 #define ASK_MS      1000
 
-/* How long garbage may take to return as free space. */
-#define GARBAGE_MS 1000
+/* How long deleted data may take to return as free space. That includes the
+ * heartbeats of idle mounts. */
+#define GARBAGE_MS 15000
 
 /* A mount whose last wait has succeeded waits this long for dead bytes that the
  * shards cannot free just now. Meanwhile they shrink their logs. */
@@ -47,8 +48,8 @@
  * although it reports free space. */
 #define RETRIES_MAX 3u
 
-/* After a wait in vain, refusals are final for at least this long. */
-#define FULL_MS 250
+/* After a wait of this length in vain, refusals are final for as long. */
+#define FULL_MS 5000
 
 void write_room_init(struct write_room *room)
 {
@@ -254,7 +255,7 @@ bool write_room_await(const struct log_env *env,
     }
     LOCK_GUARD(&env->room->refusal_lock);
     began_ms = clock_mono_ms();
-    if (began_ms < credit->full_until_ms) {
+    if (start_ms < credit->full_until_ms) {
         return false;
     }
     if (credit->freed_ms > start_ms && is_early) {
@@ -270,7 +271,7 @@ bool write_room_await(const struct log_env *env,
     }
     now_ms = clock_mono_ms();
     credit->full_until_ms =
-        now_ms + FULL_MS + 2 * MIN(now_ms - began_ms, GARBAGE_MS);
+        now_ms + (now_ms - began_ms >= FULL_MS ? FULL_MS : 0);
     return false;
 }
 

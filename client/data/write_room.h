@@ -24,7 +24,7 @@ struct write_credit {
     _Atomic int64_t until_ms HINT;     /* others may have taken the room then */
     _Atomic uint64_t object_size HINT; /* 0: unknown */
     _Atomic int64_t freed_ms HINT; /* end of the last wait after a refusal */
-    _Atomic int64_t full_until_ms HINT;    /* no such wait begins earlier */
+    _Atomic int64_t full_until_ms HINT;    /* earlier attempts get no wait */
     _Atomic int64_t asked_ms HINT;         /* the last reply of the shards */
     _Atomic uint64_t working_size HINT;    /* of that reply */
     _Atomic int64_t patient_until_ms HINT; /* see PATIENCE_MS */

@@ -4,6 +4,7 @@
 
 #include "client/fs/client.h"
 #include "client/meta/meta_reclaim.h"
+#include "client/meta/session_freeing.h"
 
 int client_measure_room(struct file_meta *meta,
                         const struct objio_policy *policy,
@@ -29,12 +30,19 @@ enum file_outlook client_reclaim(struct file_meta *meta,
                                  struct file_room *room)
 {
     struct client *client = CONTAINER_OF(meta, struct client, file_meta.base);
-    struct meta_outlook outlook =
-        meta_reclaim(client->meta, disk_class, wanted);
+    bool is_removing = wanted > 0 && session_is_removing(client->session);
+    struct meta_outlook outlook;
 
+    if (wanted > 0) {
+        session_report_closed(client->session);
+    }
+    outlook = meta_reclaim(client->meta, disk_class, wanted);
+    if (wanted > 0 && outlook.has_garbage && !outlook.is_cleaning) {
+        session_hasten_heartbeats(client->session);
+    }
     room->working_size = outlook.working_size;
     return meta_client_is_interrupted(client->meta) ? OUTLOOK_NONE
            : outlook.is_cleaning                    ? OUTLOOK_CLEANING
-           : outlook.has_garbage                    ? OUTLOOK_GARBAGE
+           : outlook.has_garbage || is_removing     ? OUTLOOK_GARBAGE
                                                     : OUTLOOK_NONE;
 }

@@ -17,6 +17,7 @@ client_sources += files(
   'session_defer.c',
   'session_divert.c',
   'session_evict.c',
+  'session_freeing.c',
   'session_handover.c',
   'session_heartbeat.c',
   'session_journal.c',

@@ -204,6 +204,7 @@ static void set_next_beat(struct session *session,
                                  : session->has_trash || beat->reply->has_trash;
         shard->n_writers = beat->reply->n_writers;
         shard->is_at_rest = is_at_rest;
+        shard->holds_orphans = beat->request.n_held > 0;
         pause_ms = regular_pause_ms(shard, now_ms);
         if (beat->reply->n_orphan >= ORPHANS_MANY) {
             pause_ms = 0;

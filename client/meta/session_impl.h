@@ -79,6 +79,7 @@ struct session_shard {
     bool wants_refill TRANSIENT;        /* the worker should fetch a range */
     bool has_feed CACHED;               /* as in SubmitReply */
     bool is_at_rest HINT;   /* as of the last heartbeat: see session_config */
+    bool holds_orphans HINT; /* as of the last heartbeat */
     int64_t expiry_ms;      /* the shard's session timeout */
     int64_t alive_until_ms; /* the session cannot expire earlier */
     _Atomic uint32_t feature_level;    /* see session_feature_level() */

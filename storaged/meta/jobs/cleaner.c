@@ -69,7 +69,7 @@ struct known_room {
 
 struct cleaner {
     struct shard_job job;
-    struct garbage *garbage;   /* borrowed */
+    struct freeing freeing;
     struct cluster_map *map;   /* counted: while a step runs */
     struct rewrite_plan *plan; /* owned: while objects are emptied */
     struct extent_mover mover;
@@ -433,7 +433,7 @@ static uint64_t empty_chosen(struct cleaner *cleaner,
         back_off(cleaner, rc,
                  rc == -ENOSPC ? chosen[n_emptied]->object.live / 2 : 0);
     }
-    garbage_collect(cleaner->garbage);
+    garbage_collect(cleaner->freeing.garbage);
     return freed;
 }
 
@@ -498,7 +498,7 @@ static struct need answer(struct cleaner *cleaner)
 {
     struct shard_job_request taken[SHARD_JOB_REQUESTS_MAX];
     size_t n = shard_job_take(&cleaner->job, SHARD_JOB_REQUESTS_MAX, taken);
-    bool has_garbage = n > 0 && garbage_urge(cleaner->garbage);
+    bool has_garbage = n > 0 && freeing_urge(&cleaner->freeing);
     struct need need = { 0 };
 
     if (n > 0 && may_work(cleaner)) {
@@ -576,10 +576,10 @@ static int64_t cleaner_step(void *context)
 
 void cleaner_connect(struct cleaner *cleaner,
                      const struct extent_mover *mover,
-                     struct garbage *garbage)
+                     const struct freeing *freeing)
 {
     cleaner->mover = *mover;
-    cleaner->garbage = garbage;
+    cleaner->freeing = *freeing;
     gabion__make_room_reply__init(&cleaner->outlook);
 }
 

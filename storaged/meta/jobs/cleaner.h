@@ -18,18 +18,18 @@
 #pragma once
 
 #include "storaged/meta/jobs/extent_mover.h"
-#include "storaged/meta/jobs/garbage.h"
+#include "storaged/meta/jobs/freeing.h"
 #include "storaged/meta/shard/shard_job.h"
 
 struct cleaner; /* the state of the job */
 
 extern const struct shard_job_type cleaner_job;
 
-/* Call it before the jobs start. `mover` is copied; its is_stopping() must
- * also cover the end of this job. `garbage` is borrowed. */
+/* Call it before the jobs start. `mover` and `freeing` are copied. The mover's
+ * is_stopping() must also cover the end of this job. */
 void cleaner_connect(struct cleaner *cleaner,
                      const struct extent_mover *mover,
-                     struct garbage *garbage);
+                     const struct freeing *freeing);
 
 /* Signal that this replica is the leader. Cheap; any thread. */
 void cleaner_wake(struct cleaner *cleaner);

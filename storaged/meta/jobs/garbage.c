@@ -40,6 +40,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/clock.h"
@@ -50,6 +51,7 @@
 #include "storaged/membership/verdict_quorum.h"
 #include "storaged/meta/jobs/garbage_gather.h"
 #include "storaged/meta/jobs/hold_expiry.h"
+#include "storaged/meta/jobs/instance_poll.h"
 #include "storaged/meta/jobs/loans.h"
 #include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/query/meta_read.h"
@@ -65,6 +67,9 @@
 /* garbage_collect() polls this often, and this long. */
 #define COLLECT_POLL_MS 5
 #define COLLECT_MS      3000
+
+/* While writers wait, loans take at most this part of the time. */
+#define LOANS_PART 10
 
 #define CALL_DEADLINE_MS 10000
 /* How often to check for a stop while calls are in flight. */
@@ -123,6 +128,7 @@ struct garbage {
     int64_t retention_wait_ms; /* from retention_expiry_run() */
     struct loans_schedule loans;
     int64_t loans_wait_ms; /* the result of the last loans_collect() */
+    int64_t loans_urged_ms; /* from then on, an urged pass checks the loans */
 
     uint64_t long_ago; /* see note_mark(): ForgetObjects.long_ago */
     uint64_t mark;     /* the shard's next one at mark_ms; 0: not known yet */
@@ -136,10 +142,18 @@ struct garbage {
     atomic_int_least64_t held_until_ms; /* see garbage_hold_packs() */
 
     int64_t pause_end_ms;       /* only an urged pass begins earlier */
-    _Atomic int64_t deleted_ms; /* when nodes were last called */
+    _Atomic int64_t deleted_ms; /* when a node last deleted objects */
     _Atomic uint64_t n_urges;   /* so far */
     _Atomic uint64_t n_served;  /* of those, by passes that have ended */
+    _Atomic int64_t fresh_until_ms; /* an urged pass has ended shortly before */
+    _Atomic uint64_t n_wakes;       /* so far */
+    _Atomic uint64_t n_settled; /* of those, by passes that postponed nothing */
 };
+
+static bool is_urged(const struct garbage *garbage)
+{
+    return garbage->n_served < garbage->n_urges;
+}
 
 static uint32_t count_places(const struct garbage *garbage,
                              const struct meta_garbage *object)
@@ -239,6 +253,7 @@ static void call_done(struct rpc_call *call)
     if (rc == 0) {
         target->back_off_ms = 0;
         target->retry_ms = 0;
+        target->garbage->deleted_ms = clock_mono_ms();
     } else {
         target_failed(target, rc);
     }
@@ -418,13 +433,22 @@ static int settle_portion(struct garbage *garbage)
     return rc;
 }
 
+/* For a waiting writer, a node that is reachable has the shortest back-off. */
 static void end_back_offs(struct garbage *garbage)
 {
+    struct instance_poll *poll = garbage->job.host->instances;
     int64_t now_ms = clock_mono_ms();
 
     for (size_t i = 0; i < garbage->map->n_nodes; i++) {
-        if (garbage->targets[i].retry_ms <= now_ms) {
-            garbage->targets[i].retry_ms = 0;
+        struct target *target = &garbage->targets[i];
+        int64_t end_ms = target->retry_ms;
+
+        if (end_ms != 0 && is_urged(garbage) &&
+            instance_poll_get(poll, garbage->map->nodes[i].id).current != 0) {
+            end_ms -= target->back_off_ms - GARBAGE_BACK_OFF_MIN_MS;
+        }
+        if (end_ms <= now_ms) {
+            target->retry_ms = 0;
         }
     }
 }
@@ -555,9 +579,19 @@ static void collect_loans_and_trash(struct garbage *garbage)
 {
     const struct object_query query = { garbage->job.host->rpc, garbage->map,
                                         shard_job_should_abort, garbage };
+    int64_t begin_ms = clock_mono_ms();
+    bool is_forced = is_urged(garbage) && begin_ms >= garbage->loans_urged_ms;
 
+    if (is_forced) {
+        garbage->loans.due_ms = 0;
+    }
     garbage->loans_wait_ms =
         loans_collect(&garbage->loans, garbage->job.shard, &query);
+    if (is_forced) {
+        garbage->loans_urged_ms =
+            begin_ms + MAX((clock_mono_ms() - begin_ms) * LOANS_PART,
+                           GARBAGE_FRESH_MS / 2);
+    }
     garbage->trash_wait_ms =
         trash_expiry_run(garbage->job.shard, &query, garbage->job.host->time);
 }
@@ -570,8 +604,7 @@ static bool should_gather(struct garbage *garbage)
     uint64_t total = 0;
 
     if (garbage->n_objects == GARBAGE_BATCH || window == NULL ||
-        garbage->n_served < garbage->n_urges ||
-        !deletion_window_is_useful(window)) {
+        is_urged(garbage) || !deletion_window_is_useful(window)) {
         garbage->gather = (struct garbage_gather){ 0 };
         return false;
     }
@@ -603,7 +636,6 @@ static int delete_portion(struct garbage *garbage)
     }
     if (list_objects(garbage)) {
         send_deletions(garbage);
-        garbage->deleted_ms = clock_mono_ms();
     }
     return settle_portion(garbage);
 }
@@ -664,12 +696,19 @@ static int64_t garbage_step(void *context)
     struct garbage *garbage = context;
     int64_t left_ms = garbage->pause_end_ms - clock_mono_ms();
     uint64_t n_urges = garbage->n_urges;
+    uint64_t n_wakes = garbage->n_wakes;
     int rc;
 
     if (left_ms > 0 && n_urges == garbage->n_served) {
         return left_ms;
     }
     rc = pass(garbage);
+    if (n_urges != garbage->n_served) {
+        garbage->fresh_until_ms = clock_mono_ms() + GARBAGE_FRESH_MS;
+    }
+    if (rc != 0 || !garbage->has_postponed) {
+        garbage->n_settled = n_wakes;
+    }
     garbage->n_served = n_urges;
     garbage->pause_end_ms = clock_mono_ms() + GARBAGE_PERIOD_MS;
     shard_job_report(garbage->job.shard, &limit, "garbage collection failed",
@@ -692,26 +731,44 @@ void garbage_hold_packs(struct garbage *garbage, uint32_t ms)
                      (ms < GARBAGE_HOLD_MAX_MS ? ms : GARBAGE_HOLD_MAX_MS));
 }
 
-bool garbage_urge(struct garbage *garbage)
+static bool has_garbage(const struct garbage *garbage)
 {
     struct meta_garbage first;
     size_t n = 0;
     int rc =
         SHARD_QUERY(garbage->job.shard, meta_read_garbage, NULL, 1, &first, &n);
 
-    if (rc == 0 && n > 0) {
-        garbage->n_urges++;
-        worker_wake(&garbage->job.worker);
-        return true;
+    return rc == 0 && n > 0;
+}
+
+/* Returns the number of the urge. */
+static uint64_t urge(struct garbage *garbage)
+{
+    uint64_t number = ++garbage->n_urges;
+
+    worker_wake(&garbage->job.worker);
+    return number;
+}
+
+/* A borrower or a node that returns causes no wake-up, so only a pass can tell
+ * whether they free anything. */
+bool garbage_urge(struct garbage *garbage)
+{
+    bool is_woken = garbage->n_settled != garbage->n_wakes;
+    bool may_free = clock_mono_ms() >= garbage->fresh_until_ms ||
+                    (is_woken && has_garbage(garbage));
+
+    if (may_free || is_woken) {
+        (void)urge(garbage);
     }
-    return clock_mono_ms() < garbage->deleted_ms + ERASE_MS;
+    return may_free || clock_mono_ms() < garbage->deleted_ms + ERASE_MS;
 }
 
 void garbage_collect(struct garbage *garbage)
 {
     struct backoff backoff =
         backoff_until(clock_mono_ms() + COLLECT_MS, COLLECT_POLL_MS);
-    uint64_t n_urges = garbage_urge(garbage) ? garbage->n_urges : 0;
+    uint64_t n_urges = has_garbage(garbage) ? urge(garbage) : 0;
 
     while (garbage->n_served < n_urges && !shard_job_should_abort(garbage) &&
            backoff_wait(&backoff) == 0) {
@@ -720,6 +777,7 @@ void garbage_collect(struct garbage *garbage)
 
 void garbage_wake(struct garbage *garbage)
 {
+    garbage->n_wakes++;
     worker_wake_in(&garbage->job.worker, WAKE_MS);
 }
 

@@ -16,6 +16,7 @@
 
 #define GARBAGE_BATCH           1024u /* objects per DeleteObjects */
 #define GARBAGE_PERIOD_MS       1000  /* between passes, unless urged */
+#define GARBAGE_FRESH_MS        1000  /* see garbage_urge() */
 #define GARBAGE_BACK_OFF_MIN_MS 1000
 #define GARBAGE_BACK_OFF_MAX_MS 60000
 #define GARBAGE_HOLD_MAX_MS     60000u
@@ -28,12 +29,13 @@ extern const struct shard_job_type garbage_job;
  * garbage from now on. This replaces an earlier hold. Any thread. */
 void garbage_hold_packs(struct garbage *garbage, uint32_t ms);
 
-/* A writer waits for space, so begin a pass now if there is garbage. Returns
- * whether there is, or was so recently that the nodes may still be erasing it.
- * Reads the database; any thread. */
+/* A writer waits for space, so begin a pass now, unless one has been urged
+ * within GARBAGE_FRESH_MS and nothing has changed since. Returns whether it may
+ * free space, or the nodes may still be erasing objects. Garbage that waits for
+ * a node does not count. Reads the database; any thread. */
 bool garbage_urge(struct garbage *garbage);
 
-/* As garbage_urge(), and wait for the end of that pass, but not for long. */
+/* Begin a pass if there is garbage, and wait for its end, but not for long. */
 void garbage_collect(struct garbage *garbage);
 
 /* Signal that there may be new garbage. Cheap; any thread. */

@@ -6,6 +6,7 @@ storaged_sources += files(
   'dormancy.c',
   'dormant_orphans.c',
   'extent_mover.c',
+  'freeing.c',
   'garbage.c',
   'garbage_gather.c',
   'heal_inbox.c',

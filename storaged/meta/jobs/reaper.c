@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdatomic.h>
 
 #include "common/clock.h"
 #include "common/container.h"
@@ -33,6 +34,9 @@ static_assert(PORTION <= DORMANT_ORPHANS_MAX);
 /* Time limit for expiring sessions in one step. */
 #define EXPIRE_MS 500
 
+/* The pause between steps while a writer waits. */
+#define URGED_MS 50
+
 /* A longer gap between steps means that the process or machine was stopped, or
  * that nothing could be committed, which also blocks heartbeats. */
 #define LATE_MS (REAPER_PERIOD_MS + REAP_MS + PRUNE_MS + 2000)
@@ -40,6 +44,8 @@ static_assert(PORTION <= DORMANT_ORPHANS_MAX);
 struct reaper {
     struct shard_job job;
     struct dormant_orphans dormant;
+    int64_t pause_end_ms; /* only an urged step begins earlier */
+    atomic_bool is_urged;
 };
 
 static int run_reap(struct shard_job *reaper, Gabion__ReapOrphans *body)
@@ -269,11 +275,15 @@ static int prune(struct shard_job *reaper)
 static int64_t reaper_step(void *context)
 {
     static struct log_limit limit;
-    struct shard_job *reaper = context;
-    int64_t wait_ms;
+    struct reaper *state = context;
+    struct shard_job *reaper = &state->job;
+    int64_t wait_ms = state->pause_end_ms - clock_mono_ms();
     bool more = false;
     int rc;
 
+    if (!atomic_exchange(&state->is_urged, false) && wait_ms > 0) {
+        return wait_ms;
+    }
     pardon_if_late(reaper);
     prepare_dormancy(reaper);
     rc = expire(reaper);
@@ -291,6 +301,7 @@ static int64_t reaper_step(void *context)
     }
     shard_job_report(reaper->shard, &limit, "cannot delete unlinked inodes",
                      rc);
+    state->pause_end_ms = clock_mono_ms() + REAPER_PERIOD_MS;
     wait_ms = sessions_next_expiry_ms(reaper->host->sessions);
     if (more || wait_ms > REAPER_PERIOD_MS) {
         wait_ms = REAPER_PERIOD_MS;
@@ -298,9 +309,15 @@ static int64_t reaper_step(void *context)
     return wait_ms;
 }
 
+void reaper_urge(struct shard_job *job)
+{
+    CONTAINER_OF(job, struct reaper, job)->is_urged = true;
+    worker_wake(&job->worker);
+}
+
 const struct shard_job_type reaper_job = {
     .name = "reaper",
     .size = sizeof(struct reaper),
-    .pause_ms = REAPER_PERIOD_MS,
+    .pause_ms = URGED_MS,
     .lead = reaper_step,
 };

@@ -3,8 +3,8 @@
  * of deleted snapshots.
  *
  * One thread, which works only while this replica is the leader. It scans the
- * orphans when woken, at most once per REAPER_PERIOD_MS, and checks the
- * sessions when one may have expired.
+ * orphans when woken, at most once per REAPER_PERIOD_MS unless urged, and
+ * checks the sessions when one may have expired.
  *
  * A session that may become dormant is passed to the job of dormancy.h instead.
  *
@@ -19,3 +19,6 @@
 #define REAPER_PERIOD_MS 1000
 
 extern const struct shard_job_type reaper_job;
+
+/* A writer waits for space, so begin a step now. Cheap; any thread. */
+void reaper_urge(struct shard_job *job);

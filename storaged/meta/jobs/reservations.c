@@ -71,6 +71,7 @@ struct reservations {
     int64_t retry_ms; /* the last pause before a retry; 0: none is needed */
     /* The shard may have reservations, which any op may change or end. */
     atomic_bool is_watching;
+    _Atomic uint64_t published; /* see reservations_published() */
     struct log_limit failures;
 };
 
@@ -262,6 +263,7 @@ static int publish(struct reservations *state,
 {
     struct meta_reserved amounts[META_RESERVED_POLICIES_MAX + CLAIMS_MAX];
     int64_t now_ms = clock_mono_ms();
+    uint64_t size = 0;
     size_t n = 0;
     int rc;
 
@@ -269,6 +271,9 @@ static int publish(struct reservations *state,
     rc = SHARD_QUERY(state->job.shard, meta_read_reserved, amounts, &n);
     state->is_watching = rc != 0 || n > 0;
     *ret_read_ms = clock_mono_ms() - now_ms;
+    for (size_t i = 0; i < n; i++) {
+        size += amounts[i].size;
+    }
     for (size_t i = state->n_claims; i-- > 0;) {
         if (now_ms >= state->claims[i].until_ms) {
             state->claims[i] = state->claims[--state->n_claims];
@@ -276,7 +281,14 @@ static int publish(struct reservations *state,
             amounts[n++] = state->claims[i].amount;
         }
     }
-    return rc != 0 ? rc : send_amounts(state, map, amounts, n, is_urgent);
+    rc = rc != 0 ? rc : send_amounts(state, map, amounts, n, is_urgent);
+    state->published = size;
+    return rc;
+}
+
+uint64_t reservations_published(struct shard_job *job)
+{
+    return CONTAINER_OF(job, struct reservations, job)->published;
 }
 
 /* ------------------------------------------------------------------- claims */

@@ -14,3 +14,6 @@ extern const struct shard_job_type reservations_job;
 /* Call after each entry. The caller also wakes the job when the replica begins
  * to serve, when slots have moved, and through healer_connect(). */
 void reservations_applied(struct shard_job *job);
+
+/* The files' reserved bytes, as last sent to the nodes. Any thread. */
+uint64_t reservations_published(struct shard_job *job);

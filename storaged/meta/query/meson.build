@@ -5,6 +5,7 @@ storaged_sources += files(
   'meta_read_cut.c',
   'meta_read_file_lock.c',
   'meta_read_find.c',
+  'meta_read_freeing.c',
   'meta_read_hold.c',
   'meta_read_inline.c',
   'meta_read_layout.c',

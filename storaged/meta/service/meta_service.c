@@ -318,14 +318,14 @@ static int jobs_new(struct meta_service *service,
     service->healer = shard_job_new(jobs, &healer_job);
     service->rewriter = shard_job_new(jobs, &rewriter_job);
     service->cleaner = shard_job_new(jobs, &cleaner_job);
-    if (service->cleaner != NULL) {
-        cleaner_connect(service->cleaner, rewriter_get_mover(service->rewriter),
-                        service->garbage);
-    }
     service->codings = shard_job_new(jobs, &coding_search_job);
     service->reservations = shard_job_new(jobs, &reservations_job);
     if (service->reservations != NULL) {
         healer_connect(service->healer, &service->reservations->worker);
+        cleaner_connect(service->cleaner, rewriter_get_mover(service->rewriter),
+                        &(struct freeing){ .reaper = service->reaper,
+                                           .reservations = service->reservations,
+                                           .garbage = service->garbage });
     }
     service->checker = shard_job_new(jobs, &checker_job);
     service->usage = shard_job_new(jobs, &usage_service_job);

@@ -5,6 +5,12 @@
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/session/sessions_impl.h"
 
+/* A running mount is heard more often than in this part of the expiry. */
+#define RUNNING_PART 2
+
+/* Which of the sessions_find_*() functions runs. */
+enum need { NEED_ANY, NEED_ESSENTIAL, NEED_LASTING };
+
 /* The orphans that sessions_find_needed() examines. */
 struct portion {
     struct sessions_orphan *orphans; /* borrowed */
@@ -12,7 +18,7 @@ struct portion {
     uint64_t ino_min;
     uint64_t ino_max;
     uint64_t number_max;
-    bool is_space_short; /* see sessions_find_essential() */
+    enum need need;
 };
 
 /* Keep the orphans with numbers from `first` to `last` that the session may
@@ -67,7 +73,7 @@ static void keep_for_dormant(const struct sessions *sessions,
         last = UINT64_MAX;
     } else if (!session_has_lasted(sessions, session, SESSIONS_GRACE_PERIODS)) {
         last = session->next_orphan - 1;
-    } else if (portion->is_space_short) {
+    } else if (portion->need == NEED_ESSENTIAL) {
         return;
     }
     keep_held(session, portion);
@@ -92,6 +98,10 @@ static void keep_for_live_locked(struct sessions *sessions,
                 MAX(session->orphan_active, portion->number_max);
         }
         keep_held(session, portion);
+        if (portion->need == NEED_LASTING &&
+            now_ms - session->heard_ms < sessions->expiry_ms / RUNNING_PART) {
+            continue;
+        }
         if (session_is_selective(sessions, session, now_ms)) {
             uint64_t highest = keep_known(session, session->orphans_seen + 1,
                                           UINT64_MAX, portion);
@@ -109,12 +119,12 @@ static void keep_for_live_locked(struct sessions *sessions,
 static void find_needed(struct sessions *sessions,
                         struct sessions_orphan *orphans,
                         size_t n,
-                        bool is_space_short)
+                        enum need need)
 {
     struct portion portion = { .orphans = orphans,
                                .n = n,
                                .ino_min = UINT64_MAX,
-                               .is_space_short = is_space_short };
+                               .need = need };
 
     for (size_t i = 0; i < n; i++) {
         orphans[i].is_needed = false;
@@ -140,12 +150,19 @@ void sessions_find_needed(struct sessions *sessions,
                           struct sessions_orphan *orphans,
                           size_t n)
 {
-    find_needed(sessions, orphans, n, false);
+    find_needed(sessions, orphans, n, NEED_ANY);
+}
+
+void sessions_find_lasting(struct sessions *sessions,
+                           struct sessions_orphan *orphans,
+                           size_t n)
+{
+    find_needed(sessions, orphans, n, NEED_LASTING);
 }
 
 void sessions_find_essential(struct sessions *sessions,
                              struct sessions_orphan *orphans,
                              size_t n)
 {
-    find_needed(sessions, orphans, n, true);
+    find_needed(sessions, orphans, n, NEED_ESSENTIAL);
 }

@@ -201,6 +201,12 @@ void sessions_find_needed(struct sessions *sessions,
                           struct sessions_orphan *orphans,
                           size_t n);
 
+/* As sessions_find_needed(), but leave out the orphans that only wait for the
+ * next heartbeats of mounts that are running. */
+void sessions_find_lasting(struct sessions *sessions,
+                           struct sessions_orphan *orphans,
+                           size_t n);
+
 /* As sessions_find_needed(), for a cluster that is short of space. */
 void sessions_find_essential(struct sessions *sessions,
                              struct sessions_orphan *orphans,
