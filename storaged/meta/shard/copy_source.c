@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -72,6 +73,24 @@ static void drop_copy(struct source_group *group)
     group->id = 0;
 }
 
+/* The bytes that the unfinished copies have yet to write. */
+static uint64_t count_unwritten(struct copy_source *source)
+{
+    const struct source_group *group;
+    uint64_t size = 0;
+
+    LOCK_GUARD(&source->lock);
+    LIST_FOREACH (group, &source->groups, link) {
+        struct meta_copy_state state = { .is_ready = true };
+
+        if (group->copy != NULL) {
+            meta_copy_get_state(group->copy, &state);
+        }
+        size += state.is_ready ? 0 : state.size - MIN(state.made, state.size);
+    }
+    return size;
+}
+
 static int make_copy(struct copy_source *source,
                      const struct source_group *group,
                      uint64_t applied_min,
@@ -82,7 +101,8 @@ static int make_copy(struct copy_source *source,
     int rc = -ENOMEM;
 
     if (file != NULL) {
-        rc = meta_copy_begin(group->db, file, applied_min, source->reserve,
+        rc = meta_copy_begin(group->db, file, applied_min,
+                             source->reserve + count_unwritten(source),
                              ret_copy);
     }
     sqlite3_free(file);
@@ -115,12 +135,16 @@ static int begin_copy(struct copy_source *source,
 }
 
 /* Advance the group's copy. A failed copy is dropped; the next request begins a
- * new one. */
-static void step_copy(struct source_group *group)
+ * new one. Others may have taken the room since it began. */
+static void step_copy(const struct copy_source *source,
+                      struct source_group *group)
 {
     struct meta_copy_state state;
-    int rc = meta_copy_step(group->copy);
+    int rc = meta_copy_check_space(source->dir, 0, source->reserve);
 
+    if (rc == 0) {
+        rc = meta_copy_step(group->copy);
+    }
     if (rc != 0) {
         log_warn("copy of metadata failed shard=%u error=\"%s\"", group->group,
                  err_text(rc));
@@ -374,7 +398,7 @@ static bool work_locked(struct copy_source *source, int64_t *ret_delay_ms)
         answer(source, asked, waiting->rpc);
         free(waiting);
     } else {
-        step_copy(work);
+        step_copy(source, work);
     }
     (void)pthread_mutex_lock(&source->lock);
     if (leaving != NULL) {
