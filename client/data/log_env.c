@@ -7,6 +7,8 @@
 #include "common/object/policy.h"
 #include "common/object/write_outage.h"
 
+#include "client/data/write_room.h"
+
 #define NARROW_LOG_PERIOD_MS  600000
 #define FAILURE_LOG_PERIOD_MS 10000
 
@@ -106,7 +108,8 @@ int log_env_report(const struct log_env *env, int rc)
     if ((rc == -ETIMEDOUT || rc == -EHOSTUNREACH) &&
         write_outage_effect(env->objio, &env->policy, &why) == OUTAGE_BLOCKS &&
         log_limit_allow(&limit, FAILURE_LOG_PERIOD_MS, &n_dropped)) {
-        log_error("too few nodes are reachable to store file data %s",
+        log_error("too few nodes %s to store file data %s",
+                  write_room_is_short(env) ? "have space" : "are reachable",
                   why.text);
     }
     return rc;

@@ -286,6 +286,22 @@ void write_room_make(const struct log_env *env, uint64_t size)
     }
 }
 
+bool write_room_is_short(const struct log_env *env)
+{
+    uint32_t down[PLACEMENT_WIDTH_MAX];
+
+    if (write_outage_list_awaited(env->objio, down) > 0) {
+        return false;
+    }
+    if (env->room != NULL) {
+        if (pthread_mutex_trylock(&env->room->refusal_lock) != 0) {
+            return true;
+        }
+        (void)pthread_mutex_unlock(&env->room->refusal_lock);
+    }
+    return write_outage_has_full(env->objio, env->policy.disk_class);
+}
+
 uint64_t write_room_object_size(const struct log_env *env)
 {
     const struct write_credit *credit = credit_of(env);

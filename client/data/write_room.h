@@ -60,5 +60,9 @@ bool write_room_await(const struct log_env *env,
  * that writers leave, for up to a minute. */
 void write_room_make(const struct log_env *env, uint64_t size);
 
+/* Whether puts wait, or have failed, because nodes are full while none is known
+ * to be down. For the log. */
+bool write_room_is_short(const struct log_env *env);
+
 /* The size at which an object should end. */
 uint64_t write_room_object_size(const struct log_env *env);

@@ -58,7 +58,8 @@ static void log_failure(struct file_store *store, struct flush_result result)
         return;
     }
     if (result.outcome == FLUSH_STALLED) {
-        log_warn("data writeback is delayed, waiting for nodes more=%llu",
+        log_warn("data writeback is delayed, waiting for %s more=%llu",
+                 write_room_is_short(&store->env) ? "free space" : "nodes",
                  (unsigned long long)dropped);
     } else {
         log_warn("data writeback failed error=\"%s\" more=%llu",
