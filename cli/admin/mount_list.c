@@ -7,9 +7,9 @@
 #include <sys/param.h>
 
 #include "cli/admin/map_change.h"
-#include "cli/output/size_text.h"
 #include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
+#include "common/text/size_text.h"
 
 /* Two heartbeats are overdue, or one of an idle mount. */
 #define UNRESPONSIVE_MS 7000u

@@ -6,13 +6,13 @@
 #include <time.h>
 
 #include "cli/admin/newest_map.h"
-#include "cli/output/size_text.h"
 #include "cluster/calls/block_client.h"
 #include "cluster/calls/routes.h"
 #include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/terminal/progress.h"
+#include "common/text/size_text.h"
 #include "ctl/fsck/find_files.h"
 #include "ctl/fsck/loan_check.h"
 #include "ctl/fsck/object_states.h"

@@ -2,8 +2,8 @@
 
 #include <sys/param.h>
 
-#include "cli/output/size_text.h"
 #include "cluster/map/cluster_space.h"
+#include "common/text/size_text.h"
 
 /* Freeing less than this fraction of the stored bytes, or of one full disk,
  * does not help. */

@@ -3,11 +3,11 @@
 #include <sys/param.h>
 
 #include "cli/output/json.h"
-#include "cli/output/size_text.h"
 #include "cli/output/usage_text.h"
 #include "cluster/health/bottleneck.h"
 #include "cluster/map/cluster_space.h"
 #include "common/config.h"
+#include "common/text/size_text.h"
 #include "ctl/status/accounts_print.h"
 #include "ctl/status/space_use.h"
 #include "ctl/status/status.h"

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "cli/output/size_text.h"
 #include "cluster/health/host_tolerance.h"
 #include "cluster/map/failure_domain.h"
 #include "cluster/map/write_needs.h"
@@ -13,6 +12,7 @@
 #include "common/mix64.h"
 #include "common/object/policy.h"
 #include "common/rpc_address.h"
+#include "common/text/size_text.h"
 #include "ctl/status/status_durability.h"
 
 /* The map that the nodes will agree on. */

@@ -3,9 +3,9 @@
 #include <inttypes.h>
 
 #include "cli/output/json.h"
-#include "cli/output/size_text.h"
 #include "cluster/health/class_status.h"
 #include "common/rpc_address.h"
+#include "common/text/size_text.h"
 #include "ctl/status/maintenance_status.h"
 #include "ctl/status/status_classes.h"
 

@@ -1,9 +1,9 @@
 #include "ctl/status/space_use.h"
 
-#include "cli/output/size_text.h"
 #include "cli/output/usage_text.h"
 #include "common/sorted.h"
 #include "common/terminal/path_print.h"
+#include "common/text/size_text.h"
 
 #define TIMEOUT_MS 2000
 

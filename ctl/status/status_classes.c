@@ -2,8 +2,8 @@
 
 #include <inttypes.h>
 
-#include "cli/output/size_text.h"
 #include "common/object/policy.h"
+#include "common/text/size_text.h"
 
 static void print_class(const struct class_status *sum, FILE *file)
 {

@@ -3,9 +3,9 @@
 #include <inttypes.h>
 #include <math.h>
 
-#include "cli/output/size_text.h"
 #include "cluster/conditions/finders.h"
 #include "common/object/policy.h"
+#include "common/text/size_text.h"
 #include "ctl/status/policy_choice.h"
 #include "ctl/status/status_conditions.h"
 

@@ -4,11 +4,11 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cli/output/size_text.h"
 #include "cluster/health/node_groups.h"
 #include "cluster/health/space_status.h"
 #include "common/rpc_address.h"
 #include "common/sorted.h"
+#include "common/text/size_text.h"
 #include "ctl/status/node_list.h"
 #include "ctl/status/status_disks.h"
 

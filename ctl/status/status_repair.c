@@ -2,8 +2,8 @@
  * how many more failures the cluster tolerates. */
 #include <inttypes.h>
 
-#include "cli/output/size_text.h"
 #include "cluster/health/space_status.h"
+#include "common/text/size_text.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_disks.h"
 #include "ctl/status/status_nodes.h"

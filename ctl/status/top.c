@@ -7,9 +7,9 @@
 
 #include "cli/admin/mount_list.h"
 #include "cli/admin/newest_map.h"
-#include "cli/output/size_text.h"
 #include "common/clock.h"
 #include "common/sorted.h"
+#include "common/text/size_text.h"
 #include "ctl/status/activity.h"
 
 #define PERIOD_MS  1000

@@ -6,12 +6,12 @@
 #include "cli/admin/tree_path.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
-#include "cli/output/size_text.h"
 #include "cli/output/usage_text.h"
 #include "cluster/meta/ino.h"
 #include "common/config.h"
 #include "common/sorted.h"
 #include "common/terminal/path_print.h"
+#include "common/text/size_text.h"
 #include "proto/stubs.pb-c.h"
 
 #include "client/bulk/light_client.h"

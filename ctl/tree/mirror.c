@@ -4,12 +4,12 @@
 #include "cli/help_options.h"
 #include "cli/output/json.h"
 #include "cli/output/mirror_figures.h"
-#include "cli/output/size_text.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
+#include "common/text/size_text.h"
 
 /* clang-format off */
 static const char help[] =

@@ -9,10 +9,10 @@
 #include "cli/admin/tree_path.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
-#include "cli/output/size_text.h"
 #include "cli/output/usage_text.h"
 #include "common/config.h"
 #include "common/terminal/path_print.h"
+#include "common/text/size_text.h"
 #include "proto/wire.h"
 
 /* clang-format off */

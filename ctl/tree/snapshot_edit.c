@@ -8,9 +8,9 @@
 #include "cli/admin/snapshot_consent.h"
 #include "cli/admin/snapshot_options.h"
 #include "cli/admin/tree_path.h"
-#include "cli/output/size_text.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
+#include "common/text/size_text.h"
 #include "ctl/tree/snapshot.h"
 #include "proto/stubs.pb-c.h"
 

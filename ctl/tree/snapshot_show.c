@@ -3,10 +3,10 @@
 #include <stdlib.h>
 
 #include "cli/admin/tree_path.h"
-#include "cli/output/size_text.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
+#include "common/text/size_text.h"
 #include "ctl/tree/snapshot.h"
 #include "proto/stubs.pb-c.h"
 

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cli/output/size_text.h"
 #include "common/sorted.h"
+#include "common/text/size_text.h"
 
 #include "client/bulk/inspect.h"
 

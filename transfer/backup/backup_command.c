@@ -7,7 +7,6 @@
 #include "cli/fstab.h"
 #include "cli/local_path.h"
 #include "cli/output/mirror_figures.h"
-#include "cli/output/size_text.h"
 #include "cluster/map/cluster_s3.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/backup_job.h"
@@ -15,6 +14,7 @@
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
+#include "common/text/size_text.h"
 
 #include "client/api/fs_whole.h"
 #include "transfer/archive/archive_hold.h"

@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "cli/output/json.h"
-#include "cli/output/size_text.h"
 #include "cluster/meta/property_table.h"
 #include "common/terminal/path_print.h"
+#include "common/text/size_text.h"
 
 #include "transfer/archive/archive_rebuild.h"
 #include "transfer/backup/archive_command.h"

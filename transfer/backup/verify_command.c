@@ -4,9 +4,9 @@
 
 #include "cli/admin/snapshot_options.h"
 #include "cli/output/json.h"
-#include "cli/output/size_text.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
+#include "common/text/size_text.h"
 
 #include "transfer/backup/archive_command.h"
 #include "transfer/backup/verify_record.h"

@@ -3,12 +3,12 @@
 #include <string.h>
 
 #include "cli/admin/tree_path.h"
-#include "cli/output/size_text.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/temporary_name.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/usage/usage_client.h"
 #include "common/text/path.h"
+#include "common/text/size_text.h"
 
 #include "client/bulk/bulk.h"
 #include "transfer/convert/convert.h"

@@ -6,9 +6,9 @@
 #include "cli/admin/tree_path.h"
 #include "cli/output/json.h"
 #include "cli/output/mirror_figures.h"
-#include "cli/output/size_text.h"
 #include "cluster/usage/usage_client.h"
 #include "common/terminal/path_print.h"
+#include "common/text/size_text.h"
 
 #include "transfer/mirror/mirror_compare.h"
 #include "transfer/mirror/mirror_work.h"

@@ -11,8 +11,8 @@
 #include "cli/admin/tree_path.h"
 #include "cli/output/json.h"
 #include "cli/output/mirror_figures.h"
-#include "cli/output/size_text.h"
 #include "common/clock.h"
+#include "common/text/size_text.h"
 
 #include "transfer/mirror/mirror_pull.h"
 

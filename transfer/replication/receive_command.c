@@ -6,10 +6,10 @@
 
 #include "cli/admin/volume.h"
 #include "cli/output/json.h"
-#include "cli/output/size_text.h"
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
+#include "common/text/size_text.h"
 
 #include "client/api/fs_whole.h"
 #include "transfer/backup/archive_command.h"

@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "cli/output/json.h"
-#include "cli/output/size_text.h"
 #include "cluster/meta/temporary_name.h"
 #include "common/file_flags.h"
 #include "common/terminal/path_print.h"
+#include "common/text/size_text.h"
 
 #include "client/api/snapshot_find.h"
 #include "client/bulk/bulk.h"

@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "cli/output/size_text.h"
 #include "common/clock.h"
+#include "common/text/size_text.h"
 
 /* A file takes about as long as this many bytes. */
 #define FILE_WEIGHT 16384u

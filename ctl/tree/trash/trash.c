@@ -8,13 +8,13 @@
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/output/json.h"
-#include "cli/output/size_text.h"
 #include "cli/output/type_text.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
+#include "common/text/size_text.h"
 
 /* clang-format off */
 static const char help[] =

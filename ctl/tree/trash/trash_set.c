@@ -13,11 +13,11 @@
 #include "cli/admin/trash_view.h"
 #include "cli/consent.h"
 #include "cli/output/json.h"
-#include "cli/output/size_text.h"
 #include "cluster/meta/grace.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/terminal/path_print.h"
+#include "common/text/size_text.h"
 #include "common/thread/backoff.h"
 #include "ctl/tree/trash.h"
 

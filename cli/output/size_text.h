@@ -1,4 +1,0 @@
-/* Human-readable sizes. */
-#pragma once
-
-#include "common/text/size_text.h"
