@@ -16,6 +16,10 @@
 #define UNUSED_PERCENT 15
 #define UNUSED_MIN     (8 << 20)
 
+/* With an eighth of the reserve, a node keeps this much for the logs of writes
+ * into granted ranges, but at most as much as for those ranges. */
+#define LOGS_SIZE (6 << 20)
+
 /* The lines are within this part of the truth. */
 #define ERROR_PART 50
 
@@ -226,9 +230,10 @@ static bool has_room(const struct refusal *refusal,
     int64_t gain = refusal->need == NEED_GRANT && layout.n_groups > 1
                        ? 0
                        : now->lines[DEAD] / sim_cluster.n_nodes;
-    int64_t needed = refusal->size / (is_narrow ? 1 : layout.k) +
-                     (is_last ? now->lines[PREALLOCATED] / width : 0) +
-                     count_released(refusal, now);
+    int64_t granted = is_last ? now->lines[PREALLOCATED] / width : 0;
+    int64_t logs = MAX(LOGS_SIZE - (int64_t)layout.reserve / 8, 0);
+    int64_t needed = refusal->size / (is_narrow ? 1 : layout.k) + granted +
+                     MIN(granted, logs) + count_released(refusal, now);
     unsigned n_roomy = 0;
 
     for (unsigned i = group * width; i < (group + 1) * width; i++) {
