@@ -5,7 +5,7 @@
 
 #include "client/file/file.h"
 
-/* docs/design/write-back.md has the same table. */
+/* docs/design/write-back.md summarizes this table. */
 struct flush_rule flush_rule_of(enum flush_outcome outcome)
 {
     switch (outcome) {

@@ -1,5 +1,5 @@
-/* From changes of names and inodes to the events of S3; docs/design/s3.md has
- * the table. Private to gateway/events/. Errors are those of delivery.h.
+/* From changes of names and inodes to the events of S3 (docs/s3-events.md).
+ * Private to gateway/events/. Errors are those of delivery.h.
  *
  * A turn may end and be saved at any message, so an open change is removed
  * only after its event has been queued. */
