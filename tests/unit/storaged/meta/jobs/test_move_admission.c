@@ -25,10 +25,11 @@ static const struct row {
     uint64_t live_mib; /* 0: its size */
     uint64_t moved_mib;
     uint64_t free_mib;
+    uint64_t aside_mib;
     uint32_t missing;
     uint32_t n_down;
     uint32_t n_dead;
-    bool empties, is_held, is_borrowed, returns;
+    bool empties, is_held, is_borrowed, is_shared, is_stored, returns;
 
     enum move_effect effect;
     int rc;
@@ -42,6 +43,8 @@ static const struct row {
     { "held, tight", { 2, 2 }, { 4, 2 }, .free_mib = 100, .is_held = true, .effect = MOVE_COSTS, .rc = -EAGAIN },
     { "borrowed", { 2, 2 }, { 4, 2 }, .is_borrowed = true, .effect = MOVE_COSTS, .rc = -EAGAIN },
     { "one of two clones", { 2, 2 }, { 4, 2 }, .live_mib = 32, .moved_mib = 16, .effect = MOVE_COSTS, .rc = -EAGAIN },
+    { "a whole copy", { 1, 2 }, { 4, 2 }, .is_shared = true, .effect = MOVE_COSTS, .rc = -EAGAIN },
+    { "that exists", { 1, 2 }, { 4, 2 }, .is_shared = true, .is_stored = true, .effect = MOVE_COSTS },
     { "part of an object", { 1, 2 }, { 4, 2 }, .moved_mib = 4, .free_mib = 30, .effect = MOVE_IS_EVEN },
     { "the same, tight", { 1, 2 }, { 4, 2 }, .moved_mib = 4, .free_mib = 20, .effect = MOVE_IS_EVEN, .rc = -EAGAIN },
     { "more parity", { 4, 2 }, { 1, 2 }, .free_mib = 110, .effect = MOVE_COSTS, .rc = -EAGAIN },
@@ -53,6 +56,8 @@ static const struct row {
     { "compaction", { 4, 2 }, { 4, 2 }, .live_mib = 15, .empties = true, .effect = MOVE_FREES },
     { "that cannot finish", { 4, 2 }, { 4, 2 }, .live_mib = 15, .moved_mib = 1, .empties = true, .effect = MOVE_FREES,
       .rc = -ENOSPC },
+    { "in what is set aside", { 4, 2 }, { 4, 2 }, .live_mib = 15, .moved_mib = 1, .aside_mib = 4, .empties = true,
+      .effect = MOVE_FREES },
     { "a node is down", { 4, 2 }, { 4, 2 }, .live_mib = 4, .n_down = 1, .effect = MOVE_FREES, .min_write = 5 },
     { "two may return", { 4, 2 }, { 4, 2 }, .live_mib = 4, .n_down = 2, .effect = MOVE_FREES, .rc = -EAGAIN, .min_write = 5 },
     { "two are dead", { 4, 2 }, { 4, 2 }, .live_mib = 4, .n_dead = 2, .effect = MOVE_FREES, .min_write = 4 },
@@ -90,6 +95,7 @@ static void make_nodes(const struct row *row)
             .total = DISK_MIB * MIB,
             .available = row->free_mib * MIB,
             .stored = (DISK_MIB - row->free_mib) * MIB,
+            .compaction_room = (row->free_mib + row->aside_mib) * MIB,
         };
         figures.until_ms[id] = INT64_MAX;
     }
@@ -128,6 +134,7 @@ static void prepare(const struct row *row)
         .moved = moved,
         .copied = set.ranges.bytes,
         .is_held = row->is_held,
+        .is_shared = row->is_shared,
     };
     admission = (struct move_admission){
         .figures = &figures,
@@ -135,6 +142,7 @@ static void prepare(const struct row *row)
         .set = &set,
         .id = { OBJECT_SESSION_SHARD, object_serial(0, 1) },
         .empties = row->empties,
+        .is_stored = row->is_stored,
     };
 }
 
