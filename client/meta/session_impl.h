@@ -78,10 +78,10 @@ struct session_shard {
     bool is_refilling TRANSIENT;        /* a thread is fetching a range */
     bool wants_refill TRANSIENT;        /* the worker should fetch a range */
     bool has_feed CACHED;               /* as in SubmitReply */
-    bool is_at_rest HINT;   /* as of the last heartbeat: see session_config */
+    bool is_at_rest HINT;    /* as of the last heartbeat: see session_config */
     bool holds_orphans HINT; /* as of the last heartbeat */
-    int64_t expiry_ms;      /* the shard's session timeout */
-    int64_t alive_until_ms; /* the session cannot expire earlier */
+    int64_t expiry_ms;       /* the shard's session timeout */
+    int64_t alive_until_ms;  /* the session cannot expire earlier */
     _Atomic uint32_t feature_level;    /* see session_feature_level() */
     _Atomic uint32_t n_writers CACHED; /* see session_n_writers() */
     int64_t next_beat_ms HINT; /* when the worker next serves this shard */

@@ -32,9 +32,8 @@ mount_tests = {
   },
   'disks': {
     'mount': {
-      'classes': 25, 'dead_disk': 20, 'disk': 35, 'freed': 25, 'full': 20,
-      'full_backup': 10, 'full_mapping': 10, 'full_status': 15,
-      'dead_before_narrow': 15, 'overwrite': 50, 'tiers': 90,
+      'classes': 25, 'dead_before_narrow': 15, 'dead_disk': 20, 'disk': 35, 'freed': 25, 'full': 20,
+      'full_backup': 10, 'full_mapping': 10, 'full_status': 15, 'overwrite': 50, 'tiers': 90,
     },
     'extended': {'disks': 30, 'replace_disks': 15, 'service_disks': 20, 'slow_disk': 25},
     'long': {'tier_pressure': 80},

@@ -11,7 +11,7 @@
 #include "storaged/meta/snapshot/rows/history_report.h"
 
 /* The next stage may be on another shard, which has lent the objects. */
-#define HAND_OVER_MS (2 * GARBAGE_FRESH_MS)
+#define HAND_OVER_MS (INT64_C(2) * GARBAGE_FRESH_MS)
 
 /* Orphans are examined in at most so many portions. */
 #define PORTION      256u

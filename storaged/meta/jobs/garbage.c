@@ -127,7 +127,7 @@ struct garbage {
     int64_t trash_wait_ms;     /* see trash_expiry_run() */
     int64_t retention_wait_ms; /* from retention_expiry_run() */
     struct loans_schedule loans;
-    int64_t loans_wait_ms; /* the result of the last loans_collect() */
+    int64_t loans_wait_ms;  /* the result of the last loans_collect() */
     int64_t loans_urged_ms; /* from then on, an urged pass checks the loans */
 
     uint64_t long_ago; /* see note_mark(): ForgetObjects.long_ago */
@@ -141,10 +141,10 @@ struct garbage {
     bool has_postponed;                 /* the last pass has left objects out */
     atomic_int_least64_t held_until_ms; /* see garbage_hold_packs() */
 
-    int64_t pause_end_ms;       /* only an urged pass begins earlier */
-    _Atomic int64_t deleted_ms; /* when a node last deleted objects */
-    _Atomic uint64_t n_urges;   /* so far */
-    _Atomic uint64_t n_served;  /* of those, by passes that have ended */
+    int64_t pause_end_ms;           /* only an urged pass begins earlier */
+    _Atomic int64_t deleted_ms;     /* when a node last deleted objects */
+    _Atomic uint64_t n_urges;       /* so far */
+    _Atomic uint64_t n_served;      /* of those, by passes that have ended */
     _Atomic int64_t fresh_until_ms; /* an urged pass has ended shortly before */
     _Atomic uint64_t n_wakes;       /* so far */
     _Atomic uint64_t n_settled; /* of those, by passes that postponed nothing */

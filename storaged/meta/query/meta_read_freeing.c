@@ -5,8 +5,8 @@
 #include "common/feature.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
-#define SIZED_ORPHANS(alternative)                                   \
-    "SELECT number, ino FROM orphan o WHERE number > ?1 AND (EXISTS" \
+#define SIZED_ORPHANS(alternative)                                           \
+    "SELECT number, ino FROM orphan o WHERE number > ?1 AND (EXISTS"         \
     " (SELECT 1 FROM extent WHERE ino = o.ino AND session <> 0)" alternative \
     ") ORDER BY number LIMIT ?2"
 
@@ -22,12 +22,13 @@ int meta_read_sized_orphans(struct meta_reader *reader,
 
     *ret_n = 0;
     if (rc == 0) {
-        rc = meta_sql_query(&reader->sql,
-                            level < FEATURE_LEVEL_DORMANCY
-                                ? SIZED_ORPHANS("")
-                                : SIZED_ORPHANS(" OR (SELECT reserved FROM"
-                                                " inode WHERE ino = o.ino) > 0"),
-                            SQL_VALUES(after, limit), &rows);
+        rc =
+            meta_sql_query(&reader->sql,
+                           level < FEATURE_LEVEL_DORMANCY
+                               ? SIZED_ORPHANS("")
+                               : SIZED_ORPHANS(" OR (SELECT reserved FROM"
+                                               " inode WHERE ino = o.ino) > 0"),
+                           SQL_VALUES(after, limit), &rows);
     }
     SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
         ret_orphans[(*ret_n)++] = (struct meta_orphan){ meta_sql_u64(rows, 0),

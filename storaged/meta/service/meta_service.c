@@ -322,10 +322,11 @@ static int jobs_new(struct meta_service *service,
     service->reservations = shard_job_new(jobs, &reservations_job);
     if (service->reservations != NULL) {
         healer_connect(service->healer, &service->reservations->worker);
-        cleaner_connect(service->cleaner, rewriter_get_mover(service->rewriter),
-                        &(struct freeing){ .reaper = service->reaper,
-                                           .reservations = service->reservations,
-                                           .garbage = service->garbage });
+        cleaner_connect(
+            service->cleaner, rewriter_get_mover(service->rewriter),
+            &(struct freeing){ .reaper = service->reaper,
+                               .reservations = service->reservations,
+                               .garbage = service->garbage });
     }
     service->checker = shard_job_new(jobs, &checker_job);
     service->usage = shard_job_new(jobs, &usage_service_job);

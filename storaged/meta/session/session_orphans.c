@@ -9,7 +9,11 @@
 #define RUNNING_PART 2
 
 /* Which of the sessions_find_*() functions runs. */
-enum need { NEED_ANY, NEED_ESSENTIAL, NEED_LASTING };
+enum need {
+    NEED_ANY,
+    NEED_ESSENTIAL,
+    NEED_LASTING
+};
 
 /* The orphans that sessions_find_needed() examines. */
 struct portion {
@@ -121,10 +125,9 @@ static void find_needed(struct sessions *sessions,
                         size_t n,
                         enum need need)
 {
-    struct portion portion = { .orphans = orphans,
-                               .n = n,
-                               .ino_min = UINT64_MAX,
-                               .need = need };
+    struct portion portion = {
+        .orphans = orphans, .n = n, .ino_min = UINT64_MAX, .need = need
+    };
 
     for (size_t i = 0; i < n; i++) {
         orphans[i].is_needed = false;

@@ -72,8 +72,21 @@ rm dir/h
 sync .
 gabion trash empty /dir >/dev/null
 fits i "after emptying the trash"
+
+echo "S3, and removals beside a trash"
+eval "$(cluster s3)"
+s3() {
+    curl -q -sSf --noproxy '*' -m 120 --aws-sigv4 aws:amz:any:s3 -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
+        -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -X "$1" "${@:3}" "$AWS_ENDPOINT_URL/bucket$2"
+}
+truncate -s ${mib}M "$work/body"
+s3 PUT ''
 rm i
-fits j "after rm beside a trash"
+s3 PUT /first -T "$work/body" || fail "no room for an upload after rm"
+s3 DELETE /first
+s3 PUT /second -T "$work/body" || fail "no room for an upload after a deletion"
+s3 DELETE /second
+fits j "after the deletion of an upload"
 
 echo "a removed file that is open keeps its space"
 exec 3<j
@@ -81,6 +94,6 @@ rm j
 is_refused k || fail "not ENOSPC: $(cat "$work/dd")"
 ! grep 'waiting for nodes\|nodes are reachable' "$work/cluster/mount.log" || fail "all nodes are up"
 exec 3<&-
-fits l "after the last close"
+write l $((mib / 2)) || fail "no room after the last close: $(cat "$work/dd")"
 cd /
 check_metadata

@@ -7,9 +7,10 @@
 N_NODES=1 N_SHARDS=16
 [ "$(id -u)" -eq 0 ] || exit 77 # needs small filesystems
 
-up_on_small_disks 100 --set-node reserve=2M
+up_on_small_disks 100 --set-node reserve=8M
+wait_healthy "at the start"
 disk=$work/cluster/node1/data
-fallocate -l $(($(df --output=avail -B1 "$disk" | tail -1) - (3 << 20))) "$disk/ballast"
+fallocate -l $(($(df --output=avail -B1 "$disk" | tail -1) - (6 << 20))) "$disk/ballast"
 expect_error "not enough disk space" gabion backup "$work/backup"
 ! grep 'disk is full\|cannot copy the metadata database' "$work/cluster/node1/log" ||
     fail "the copies have filled the disk"

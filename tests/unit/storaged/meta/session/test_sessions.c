@@ -141,6 +141,27 @@ START_TEST(an_orphan_is_free_when_all_have_seen_and_none_holds_it)
 }
 END_TEST
 
+static bool lasts(uint64_t number, uint64_t ino)
+{
+    struct sessions_orphan orphan = { .number = number, .ino = ino };
+
+    sessions_find_lasting(sessions, &orphan, 1);
+    return orphan.is_needed;
+}
+
+START_TEST(an_orphan_lasts_if_a_mount_holds_it_or_is_silent)
+{
+    uint64_t held = 10;
+
+    ck_assert_int_eq(sessions_add(sessions, 1), 0);
+    ck_assert_int_eq(sessions_heartbeat(sessions, 1, 1, &held, 1), 0);
+    ck_assert(lasts(1, held));
+    ck_assert(!allows(2, 20) && !lasts(2, 20));
+    now_ms += EXPIRY_MS - 1;
+    ck_assert(lasts(2, 20));
+}
+END_TEST
+
 START_TEST(an_expired_session_counts_until_it_is_closed)
 {
     uint64_t held = 10;
@@ -283,6 +304,7 @@ int main(void)
     tcase_add_test(tcase, a_silent_session_expires_and_stays_refused);
     tcase_add_test(tcase,
                    an_orphan_is_free_when_all_have_seen_and_none_holds_it);
+    tcase_add_test(tcase, an_orphan_lasts_if_a_mount_holds_it_or_is_silent);
     tcase_add_test(tcase, an_expired_session_counts_until_it_is_closed);
     tcase_add_test(tcase,
                    an_expired_session_keeps_its_orphans_for_a_grace_period);
