@@ -52,14 +52,16 @@ static uint64_t keep_known(const struct session *session,
     return highest;
 }
 
+/* Keep the orphans with numbers up to `last` that the session holds. */
 static void keep_held(const struct session *session,
+                      uint64_t last,
                       const struct portion *portion)
 {
     for (size_t i = 0; session->n_held > 0 && i < portion->n; i++) {
         struct sessions_orphan *orphan = &portion->orphans[i];
 
-        if (SEARCH(session->held, session->n_held, by_u64, orphan->ino) !=
-            NULL) {
+        if (orphan->number <= last && SEARCH(session->held, session->n_held,
+                                             by_u64, orphan->ino) != NULL) {
             orphan->is_needed = true;
         }
     }
@@ -80,7 +82,7 @@ static void keep_for_dormant(const struct sessions *sessions,
     } else if (portion->need == NEED_ESSENTIAL) {
         return;
     }
-    keep_held(session, portion);
+    keep_held(session, UINT64_MAX, portion);
     (void)keep_known(session, session->orphans_seen + 1, last, portion);
 }
 
@@ -101,11 +103,14 @@ static void keep_for_live_locked(struct sessions *sessions,
             session->orphan_active =
                 MAX(session->orphan_active, portion->number_max);
         }
-        keep_held(session, portion);
+        /* The report may be from when the file was a draft, and an orphan
+         * under a lower number. */
         if (portion->need == NEED_LASTING &&
             now_ms - session->heard_ms < sessions->expiry_ms / RUNNING_PART) {
+            keep_held(session, session->orphans_seen, portion);
             continue;
         }
+        keep_held(session, UINT64_MAX, portion);
         if (session_is_selective(sessions, session, now_ms)) {
             uint64_t highest = keep_known(session, session->orphans_seen + 1,
                                           UINT64_MAX, portion);

@@ -156,6 +156,7 @@ START_TEST(an_orphan_lasts_if_a_mount_holds_it_or_is_silent)
     ck_assert_int_eq(sessions_add(sessions, 1), 0);
     ck_assert_int_eq(sessions_heartbeat(sessions, 1, 1, &held, 1), 0);
     ck_assert(lasts(1, held));
+    ck_assert(!allows(2, held) && !lasts(2, held));
     ck_assert(!allows(2, 20) && !lasts(2, 20));
     now_ms += EXPIRY_MS - 1;
     ck_assert(lasts(2, 20));
