@@ -25,7 +25,7 @@
     ROW(NODE_DEAD, "node_dead", INFO, TRAIT_HEALTH, \
         "a node is dead", "the data has been rebuilt. To regain the capacity, bring the node back or replace the disk") \
     ROW(NODE_MAINTENANCE, "node_maintenance", INFO, TRAIT_HEALTH, \
-        "a node is down for maintenance", "stop no other node meanwhile") \
+        "a node is down for maintenance", "bring it back in time, and stop no other node meanwhile") \
     ROW(NODE_NEW, "node_new", INFO, 0, \
         "a node has never started", "join the host to the cluster, and start its nodes") \
     ROW(NODE_DRAINED, "node_drained", INFO, 0, \
@@ -135,7 +135,7 @@
         "backups are stored in the cluster that they protect", "send them to another location") \
     \
     ROW(NO_AGREED_TIME, "no_agreed_time", WARNING, 0, \
-        "no majority of the hosts agree on the time, so nothing expires", "check NTP") \
+        "no majority of the hosts agree on the time, so nothing expires", "start the nodes that are down, and check NTP") \
     ROW(CLOCK_SKEW, "clock_skew", WARNING, 0, "a clock is wrong", "check NTP") \
     ROW(CERTIFICATE_EXPIRING, "certificate_expiring", WARNING, 0, \
         "the certificate of a node or gateway expires soon", ADVICE_RENEWAL) \

@@ -11,6 +11,8 @@
 /* Warn if the cluster will be full within this time. */
 #define FULL_DAYS_MIN 14
 
+#define QUOTA_LAST_SHARE 0.99
+
 static void advise_on_space(struct findings *findings)
 {
     if (findings->observer.space_advice != NULL) {
@@ -187,6 +189,15 @@ static struct errmsg name_quota(const struct findings *findings,
     return name;
 }
 
+/* Notifications ignore figures, so a full quota needs other words. A write can
+ * be refused just below the limit. */
+static const char *consequence_of(double share)
+{
+    return share >= 1                  ? ", so writes fail"
+           : share >= QUOTA_LAST_SHARE ? ", so writes may fail"
+                                       : "";
+}
+
 void find_quotas(struct findings *findings)
 {
     const Gabion__ListQuotasReply *list = findings->status->quotas;
@@ -211,11 +222,12 @@ void find_quotas(struct findings *findings)
     qsort(limits, n, sizeof *limits, fullest_first);
     for (size_t i = 0; i < n; i++) {
         findings_add(findings, limits[i].id,
-                     "the %s %s uses %s of its quota of %s",
+                     "the %s %s uses %s of its quota of %s%s",
                      quota_kind_name(limits[i].quota->kind),
                      name_quota(findings, limits[i].quota).text,
                      arena_printf(findings->arena, "%.0f%%",
                                   floor(100 * limits[i].share + 1e-9)),
-                     limits[i].id == CONDITION_QUOTA_BYTES ? "bytes" : "files");
+                     limits[i].id == CONDITION_QUOTA_BYTES ? "bytes" : "files",
+                     consequence_of(limits[i].share));
     }
 }

@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "cluster/health/space_status.h"
 #include "cluster/map/cluster_space.h"
 #include "common/text/size_text.h"
 
@@ -134,15 +135,47 @@ static void add_advice(struct errmsg *text, const char *advice, uint64_t size)
     errmsg_set(text, "%s%s (%s), ", before.text, advice, size_text(size).text);
 }
 
+/* The most that is neither free nor a node's on a full disk, if that is over
+ * half of it. */
+static uint64_t find_foreign_size(const struct cluster_status *status)
+{
+    uint64_t most = 0;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const struct node_status *full = &status->nodes[i];
+        uint64_t size = full->total;
+
+        if (!full->up || full->available >= CLUSTER_SPACE_FULL_BYTES) {
+            continue;
+        }
+        for (size_t j = 0; j < status->map->n_nodes; j++) {
+            if (j == i || status->nodes[j].filesystem == full->filesystem) {
+                size -= MIN(size, status->nodes[j].used);
+            }
+        }
+        size -= MIN(size, status->accounts->preallocated +
+                              status->accounts->sizes[ACCOUNT_METADATA]);
+        most = size > full->total / 2 ? MAX(most, size) : most;
+    }
+    return most;
+}
+
 struct errmsg accounts_advise(const struct cluster_status *status)
 {
     const struct space_accounts *accounts = status->accounts;
     struct errmsg list = { "" };
     struct errmsg text = { "see gabion df, or add disks" };
+    uint64_t foreign;
     uint64_t least;
 
-    if (accounts == NULL) {
+    /* Only then do all views of the status have the accounts. */
+    if (accounts == NULL || !status_space_get(status).data.lacks_space) {
         return text;
+    }
+    foreign = find_foreign_size(status);
+    if (foreign > 0) {
+        add_advice(&list, "remove what other programs keep on the full disks",
+                   foreign);
     }
     least = least_helpful(status);
     for (size_t i = 0; i < ACCOUNTS_ON_DISK; i++) {

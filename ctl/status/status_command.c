@@ -161,7 +161,7 @@ static int run_status(const struct tree_call *call, struct errmsg *msg)
     if (rc != 0) {
         return fail_unreachable(rc, msg);
     }
-    if (!call->json && status_space_get(&status).data.lacks_space &&
+    if (status_space_get(&status).data.lacks_space &&
         space_accounts_query(call->rpc, &status, STATS_TIMEOUT_MS, &accounts) ==
             0) {
         status.accounts = &accounts;

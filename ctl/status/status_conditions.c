@@ -60,10 +60,11 @@ void status_conditions_print_one(const struct finding *finding,
         finding->severity == SEVERITY_INFO ? "note" : "warning";
     struct arena arena = { 0 };
 
-    (void)fprintf(file, "%s: %s\n",
+    (void)fprintf(file, "%s: %s%s\n",
                   (finding->condition->traits & TRAIT_WRITES) != 0 ? "writes"
                                                                    : heading,
-                  finding_text(finding, &arena));
+                  finding_text(finding, &arena),
+                  finding->severity == SEVERITY_CRITICAL ? " (critical)" : "");
     arena_close(&arena);
     for (size_t i = 0; with_commands && i < finding->n_commands; i++) {
         (void)fprintf(file, "    %s    # %s\n", finding->commands[i].command,

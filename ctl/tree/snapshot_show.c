@@ -264,7 +264,8 @@ int snapshot_run_list(const struct tree_call *call, struct errmsg *msg)
         (void)fputs("no snapshots\n", call->file);
     } else if (total.is_known) {
         (void)fprintf(call->file,
-                      "deleting all snapshots of the cluster would free %s\n",
+                      "deleting all snapshots of the cluster would free %s of "
+                      "file data\n",
                       size_text(total.size).text);
     }
     shard_calls_close(&listing.sizes);

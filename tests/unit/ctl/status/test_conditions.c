@@ -514,8 +514,9 @@ START_TEST(the_fullest_quota_comes_first)
     }
     first->disk_is_failing = true;
     item = json_array_get(look().advice, 0);
-    ck_assert_str_eq(get(item, "problem"),
-                     "the directory /full uses 100% of its quota of files");
+    ck_assert_str_eq(
+        get(item, "problem"),
+        "the directory /full uses 100% of its quota of files, so writes fail");
     ck_assert_str_eq(get(item, "severity"), "warning");
 }
 END_TEST
@@ -550,6 +551,12 @@ START_TEST(advice_on_space_follows_the_accounts)
     CHECK_HAS(get(find_item(views.advice, "disk_full"), "action"),
               "delete snapshots (");
     CHECK_LACKS(views.text, "delete files");
+    CHECK_HAS(views.text, "or add disks (critical)");
+    CHECK_LACKS(views.text, "other programs");
+    for (size_t i = 0; i < N_NODES; i++) {
+        scene.nodes[i].used = 0;
+    }
+    CHECK_HAS(look().text, "remove what other programs keep");
 }
 END_TEST
 
