@@ -7,10 +7,13 @@
  * No lock is held meanwhile, and the copy of a block that is deleted in between
  * is discarded. After a crash both copies are in the log, and recovery takes
  * the later one if it is valid. */
+#include "storaged/block/block_compact.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
@@ -29,11 +32,17 @@
 
 /* A segment is compacted if it occupies twice the size of its live records plus
  * WASTE_MIN, or if they fill less than 1/LIVE_PART of a full segment. While
- * less than 1/SHORT_PART of the disk is free, it need waste only that part of
- * their size. */
+ * less than 1/SHORT_PART of the disk is free, and at rest, it need waste only
+ * that part of their size. */
 #define WASTE_MIN  (256u << 10)
 #define LIVE_PART  16u
 #define SHORT_PART 12u
+
+enum need {
+    NEED_ROUTINE,
+    NEED_REST,
+    NEED_SHORT, /* of space */
+};
 
 struct step {
     struct block_info blocks[STEP_ROWS]; /* to move, in place order */
@@ -49,10 +58,33 @@ static uint64_t live_size(const struct segment *segment)
            segment->n_live * (RECORD_HEADER_MIN + RECORD_ALIGN / 2);
 }
 
+static bool is_wasteful(const struct segment *segment,
+                        uint64_t allocated,
+                        bool is_strict)
+{
+    uint64_t live = live_size(segment);
+
+    return allocated >=
+           live + (is_strict ? live / SHORT_PART : live) + WASTE_MIN;
+}
+
+/* Without a deletion, the waste may be the filesystem's own overhead, which
+ * the copies would have too. */
+static bool has_dead_locked(struct block_store *store,
+                            const struct segment *segment)
+{
+    struct dead_range range;
+
+    return block_index_last_dead(store->index,
+                                 (segment->number + 1) << PLACE_BITS,
+                                 &range) == 0 &&
+           place_segment(range.place) == segment->number;
+}
+
 /* Bytes that compacting the segment would free; 0: it is not worthwhile. */
 static uint64_t gain_of(struct block_store *store,
                         struct segment *segment,
-                        bool is_short)
+                        enum need need)
 {
     uint64_t live = live_size(segment);
     uint64_t allocated;
@@ -61,7 +93,9 @@ static uint64_t gain_of(struct block_store *store,
         return 0;
     }
     allocated = segment_set_measure(&store->set, segment);
-    if (allocated < live + (is_short ? live / SHORT_PART : live) + WASTE_MIN &&
+    if (!is_wasteful(segment, allocated,
+                     need == NEED_SHORT || (need == NEED_REST &&
+                                            has_dead_locked(store, segment))) &&
         live >= store->set.size_max / LIVE_PART) {
         return 0;
     }
@@ -81,7 +115,7 @@ static bool awaits_erasure_locked(struct block_store *store,
 
 /* Choose a queued segment with a great gain, or NULL. Segments that would have
  * none even on a full disk leave the queue until they change again. */
-static struct segment *choose_locked(struct block_store *store, bool is_short)
+static struct segment *choose_locked(struct block_store *store, enum need need)
 {
     struct segment *segment = TAILQ_FIRST(&store->reclaim.to_compact);
     struct segment *chosen = NULL;
@@ -89,9 +123,9 @@ static struct segment *choose_locked(struct block_store *store, bool is_short)
 
     for (unsigned n = 0; segment != NULL && n < CHOICES_MAX;) {
         struct segment *next = TAILQ_NEXT(segment, reclaim_link);
-        uint64_t gain = gain_of(store, segment, is_short);
+        uint64_t gain = gain_of(store, segment, need);
 
-        if (gain == 0 && gain_of(store, segment, true) == 0) {
+        if (gain == 0 && gain_of(store, segment, NEED_SHORT) == 0) {
             reclaim_queue_set(&store->reclaim, segment, RECLAIM_NONE);
         } else if (gain > best && !awaits_erasure_locked(store, segment)) {
             best = gain;
@@ -199,27 +233,54 @@ static int list_blocks(struct block_store *store, struct step *step)
     return rc;
 }
 
-/* Continue with the last step's segment, or choose one. Returns false if there
- * is none. */
-static bool begin_step(struct block_store *store)
+/* Seal the last segment if it wastes space, so that it can be chosen. Returns
+ * whether it does. The index must have been flushed. */
+static bool seal_wasteful(struct block_store *store, enum need need)
 {
-    const struct segment *segment;
-    struct space_usage usage;
-    bool is_short = space_measure(&store->space, &usage) == 0 &&
-                    usage.available < usage.total / SHORT_PART;
+    struct segment *last;
+    uint64_t allocated;
+    uint64_t size;
 
     LOCK_GUARD(&store->index_lock);
-    assert(!store->is_moving);
+    last = segment_set_find(&store->set,
+                            place_segment(segment_set_end_place(&store->set)));
+    if (need == NEED_ROUTINE || last == NULL || store->is_moving ||
+        !has_dead_locked(store, last) || awaits_erasure_locked(store, last)) {
+        return false;
+    }
+    /* Count neither what XFS allocates beyond the end of the file, nor records
+     * that the index does not have yet. */
+    allocated = segment_set_measure(&store->set, last);
+    size = __atomic_load_n(&last->file_size, __ATOMIC_ACQUIRE);
+    allocated = MIN(allocated, size);
+    allocated -= MIN(allocated, size - MIN(size, last->completed));
+    if (!is_wasteful(last, allocated, true)) {
+        return false;
+    }
+    segment_set_seal(&store->set, last);
+    return true;
+}
+
+/* Continue with the last step's segment, or choose one.
+ * Errors: -ENOENT there is none; -EAGAIN another step is running */
+static int begin_step(struct block_store *store, enum need need)
+{
+    const struct segment *segment;
+
+    LOCK_GUARD(&store->index_lock);
+    if (store->is_moving) {
+        return -EAGAIN;
+    }
     segment = segment_set_find(&store->set, store->compacting);
     if (segment == NULL || segment->n_live == 0 || segment->has_only_damaged) {
-        segment = choose_locked(store, is_short);
+        segment = choose_locked(store, need);
     }
     if (segment == NULL) {
-        return false;
+        return -ENOENT;
     }
     store->compacting = segment->number;
     store->is_moving = true;
-    return true;
+    return 0;
 }
 
 /* Sync the copies, then make them replace the originals. */
@@ -229,6 +290,7 @@ static int end_step(struct block_store *store, const struct step *step)
     int rc = step->bytes > 0 ? block_store_sync(store) : 0;
 
     LOCK_GUARD(&store->index_lock);
+    assert(store->is_moving);
     store->is_moving = false;
     if (rc == 0) {
         rc = index_tx_begin(store, &tx);
@@ -269,9 +331,19 @@ static int run_step(struct block_store *store, struct step *step)
     return rc != 0 ? rc : end_rc;
 }
 
-int block_store_compact(struct block_store *store, uint64_t *ret_bytes)
+static bool is_short(uint64_t available, uint64_t total)
 {
+    return available < total / SHORT_PART;
+}
+
+/* Errors: also -ENOENT no segment is worth it */
+static int compact(struct block_store *store,
+                   enum need need,
+                   uint64_t *ret_bytes)
+{
+    struct space_usage usage;
     struct step *step;
+    bool has_sealed;
     int rc;
 
     *ret_bytes = 0;
@@ -282,9 +354,69 @@ int block_store_compact(struct block_store *store, uint64_t *ret_bytes)
     if (step == NULL) {
         return -ENOMEM;
     }
-    (void)index_tx_flush(store); /* queues the segments that were just sealed */
-    rc = begin_step(store) ? run_step(store, step) : 0;
+    if (space_measure(&store->space, &usage) == 0 &&
+        is_short(usage.available, usage.total)) {
+        need = NEED_SHORT;
+    }
+    /* A flush queues the segments that were just sealed. */
+    has_sealed = index_tx_flush(store) == 0 && seal_wasteful(store, need);
+    if (has_sealed) {
+        (void)segment_set_close_runs(&store->set, false);
+        (void)index_tx_flush(store);
+    }
+    rc = begin_step(store, need);
+    if (rc == 0) {
+        rc = run_step(store, step);
+    }
     *ret_bytes = step->bytes;
     free(step);
-    return rc;
+    /* A put may still be writing to the sealed segment. */
+    return rc == -ENOENT && has_sealed ? -EAGAIN : rc;
+}
+
+int block_store_compact(struct block_store *store, uint64_t *ret_bytes)
+{
+    int rc = compact(store, NEED_ROUTINE, ret_bytes);
+
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int block_compact_at_rest(struct block_store *store, uint64_t *ret_bytes)
+{
+    int rc = compact(store, NEED_REST, ret_bytes);
+
+    return rc == -ENOENT ? 0 : rc;
+}
+
+bool block_compact_is_urgent(const struct block_store_stats *stats)
+{
+    return stats->available < DELETION_URGENT_SIZE &&
+           is_short(stats->available, stats->total);
+}
+
+static bool is_erasing(struct block_store *store)
+{
+    struct dead_range range;
+
+    LOCK_GUARD(&store->index_lock);
+    return block_index_next_dead(store->index, 0, &range) == 0 &&
+           range.place != 0;
+}
+
+int block_compact_urgently(struct block_store *store)
+{
+    struct disk_turn turn;
+    uint64_t bytes;
+    int rc;
+
+    /* Erasing is cheaper, but its backlog may take long. */
+    if (!block_store_has_failed(store) && is_erasing(store)) {
+        return -EAGAIN;
+    }
+    turn = disk_scheduler_begin(&store->scheduler, DISK_COMPACT);
+    rc = compact(store, NEED_SHORT, &bytes);
+    disk_scheduler_end(&turn);
+    /* A step that has run out of room frees some for the next. */
+    return block_store_reclaim(store) == 0 && rc == -ENOSPC && bytes > 0 ? 0
+                                                                         : rc;
 }

@@ -68,6 +68,13 @@ int block_index_next_dead(struct block_index *index,
     return find(index, INDEX_DEAD_NEXT, from, ret_range);
 }
 
+int block_index_last_dead(struct block_index *index,
+                          uint64_t end,
+                          struct dead_range *ret_range)
+{
+    return find(index, INDEX_DEAD_BELOW, end, ret_range);
+}
+
 int block_index_check_dead(struct block_index *index,
                            const struct dead_range *range)
 {

@@ -18,6 +18,12 @@ MUST_CHECK int block_index_next_dead(struct block_index *index,
                                      uint64_t from,
                                      struct dead_range *ret_range);
 
+/* Find the last range that begins below the place `end`, erased or not. Its
+ * place is 0 if there is none. */
+MUST_CHECK int block_index_last_dead(struct block_index *index,
+                                     uint64_t end,
+                                     struct dead_range *ret_range);
+
 /* Confirm that a range may be erased.
  * Errors: also -EBADMSG it overlaps a live block or exceeds its segment */
 MUST_CHECK int block_index_check_dead(struct block_index *index,

@@ -28,6 +28,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
+#include "storaged/block/block_compact.h"
 #include "storaged/scrub/block_batch.h"
 #include "storaged/scrub/damage_notifier.h"
 #include "storaged/scrub/deletion_guard.h"
@@ -39,6 +40,9 @@
 
 /* Time for compaction between two passes. */
 #define COMPACT_MS 500
+
+/* The store is at rest after this time without a put or a deletion. */
+#define REST_MS 60000
 
 /* Pause between passes. It is at least PASS_PAUSE_FACTOR times the duration of
  * the last pass, so that objects that stay degraded cost little. */
@@ -73,6 +77,8 @@ struct inventory {
     int64_t began_ms;   /* clock_mono_ms() */
     struct age_mark marks[MARKS]; /* oldest first */
     size_t n_marks;
+    uint64_t n_changes; /* puts and deletions, when last counted */
+    int64_t changed_ms; /* when that number was first seen */
 
     /* Atomic. */
     struct inventory_stats stats;
@@ -316,18 +322,34 @@ static int64_t pause_ms(const struct inventory *inventory,
                                                : pause;
 }
 
+static bool is_at_rest(struct inventory *inventory)
+{
+    struct block_store_stats stats;
+
+    if (block_store_stats(inventory->config.store, &stats) != 0) {
+        return false;
+    }
+    if (inventory->n_changes != stats.counts.puts + stats.counts.deletes) {
+        inventory->n_changes = stats.counts.puts + stats.counts.deletes;
+        inventory->changed_ms = clock_mono_ms();
+    }
+    return clock_mono_ms() >= inventory->changed_ms + REST_MS;
+}
+
 /* `*ret_wait_ms` is 0 if more remains to be compacted, or else -1. */
 static int compact(struct inventory *inventory, int64_t *ret_wait_ms)
 {
     struct block_store *store = inventory->config.store;
     int64_t until_ms = clock_mono_ms() + COMPACT_MS;
+    bool is_resting = is_at_rest(inventory);
     uint64_t bytes;
     int rc;
 
     do {
         struct disk_turn turn = block_store_wait_to_free(store, DISK_COMPACT);
 
-        rc = block_store_compact(store, &bytes);
+        rc = is_resting ? block_compact_at_rest(store, &bytes)
+                        : block_store_compact(store, &bytes);
         disk_scheduler_end(&turn);
     } while (rc == 0 && bytes > 0 && clock_mono_ms() < until_ms);
     *ret_wait_ms = bytes > 0 ? 0 : -1;
@@ -421,6 +443,7 @@ int inventory_new(const struct inventory_config *config,
         return -ENOMEM;
     }
     inventory->config = *config;
+    inventory->changed_ms = clock_mono_ms();
     inventory->guard.node = config->node;
     deletion_guard_load(&inventory->guard, config->store);
     if (inventory_progress_load(&inventory->progress, config->store, now_s()) !=

@@ -9,6 +9,7 @@
 
 #include <check.h>
 
+#include "storaged/block/block_compact.h"
 #include "storaged/block/block_state.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
@@ -322,6 +323,31 @@ START_TEST(space_of_small_blocks_comes_back)
 }
 END_TEST
 
+START_TEST(last_segment_is_compacted_at_rest_and_only_once)
+{
+    uint64_t live = N_MANY / 4 * record_size(SMALL) + record_size(1 << 20);
+    struct block_store *store = fixture_open();
+    uint64_t moved = 0;
+    uint64_t bytes;
+
+    leave_a_quarter(store);
+    compact_all(store);
+    ck_assert_uint_gt(fixture_disk_usage(), 2 * live);
+    do {
+        ck_assert_int_eq(block_compact_at_rest(store, &bytes), 0);
+        ck_assert_int_eq(block_store_reclaim(store), 0);
+        moved += bytes;
+        ck_assert_uint_le(moved, live);
+    } while (bytes > 0);
+    ck_assert_uint_lt(fixture_disk_usage(), live + live / 10);
+    block_store_close(store);
+    fixture_lose_index();
+    store = fixture_open();
+    check_quarter(store);
+    block_store_close(store);
+}
+END_TEST
+
 /* The copies cannot be synced: the old blocks must not have been erased. */
 START_TEST(compaction_that_cannot_sync_loses_nothing)
 {
@@ -400,6 +426,7 @@ int main(void)
     tcase_add_test(tcase,
                    damage_that_a_reader_tells_of_is_remembered_if_it_is_so);
     tcase_add_test(tcase, space_of_small_blocks_comes_back);
+    tcase_add_test(tcase, last_segment_is_compacted_at_rest_and_only_once);
     tcase_add_test(tcase, compaction_that_cannot_sync_loses_nothing);
     tcase_add_test(tcase, damaged_blocks_stay_and_do_not_stop_compaction);
     suite_add_tcase(suite, tcase);
