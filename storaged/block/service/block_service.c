@@ -12,11 +12,13 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "common/rpc/rpc_metrics.h"
+#include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "proto/space.pb-c.h"
 #include "storaged/block/block_aside.h"
+#include "storaged/block/block_compact.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/background_gets.h"
@@ -38,6 +40,18 @@
 
 /* Deletions that wait together share one sync. */
 #define DELETE_THREADS 16u
+
+/* A put that does not fit waits at most this long while space is being freed.
+ */
+#define ROOM_MS      2000
+#define ROOM_POLL_MS 10
+
+struct room_job {
+    struct pool_job job;           /* first */
+    struct block_service *service; /* borrowed */
+    struct rpc_request *put;       /* owned, or NULL */
+    int64_t until_ms;
+};
 
 /* A SyncBlocks request that waits for the next sync. */
 struct sync_waiter {
@@ -115,16 +129,15 @@ static int check_put(const struct block_service *service,
     return 0;
 }
 
-static void put_block(struct block_service *service,
-                      struct rpc_request *request,
-                      bool is_direct)
+static struct outcome try_put(struct block_service *service,
+                              struct rpc_request *request,
+                              bool is_direct)
 {
     const Gabion__PutBlockRequest *message =
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
     struct block_payload payload = { .length = message->length,
                                      .checksums = message->checksum };
-    Gabion__PutBlockReply reply;
     struct block_key key;
 
     outcome.rc = check_put(service, request, &key, &outcome.msg);
@@ -140,11 +153,75 @@ static void put_block(struct block_service *service,
     if (outcome.rc == -ENOSPC && message->is_reserved) {
         outcome.rc = block_aside_put(service->store, &key, &payload);
     }
+    return outcome;
+}
+
+static void reply_put(struct block_service *service,
+                      struct rpc_request *request,
+                      struct outcome *outcome)
+{
+    Gabion__PutBlockReply reply;
+
     gabion__put_block_reply__init(&reply);
-    reply.error = block_outcome_error(service, request, &outcome);
-    reply.detail = block_outcome_detail(&outcome);
+    reply.error = block_outcome_error(service, request, outcome);
+    reply.detail = block_outcome_detail(outcome);
     reply.instance = block_store_instance(service->store);
     rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
+static void run_room_job(struct pool_job *pool_job)
+{
+    struct room_job *job = (struct room_job *)pool_job;
+    struct block_service *service = job->service;
+    struct backoff backoff = backoff_until(job->until_ms, ROOM_POLL_MS);
+    struct outcome outcome = { -ENOSPC, { "" } };
+    int rc;
+
+    do {
+        rc = clock_mono_ms() < job->until_ms
+                 ? block_compact_urgently(service->store)
+                 : -ETIMEDOUT;
+        if (job->put != NULL) {
+            outcome = try_put(service, job->put, false);
+        }
+    } while (outcome.rc == -ENOSPC &&
+             (rc == 0 || (rc == -EAGAIN && backoff_wait(&backoff) == 0)));
+    if (job->put != NULL) {
+        reply_put(service, job->put, &outcome);
+    } else {
+        service->is_making_room = false;
+    }
+    free(job);
+}
+
+/* Have the store compacted until `put` fits, and then reply to it. Without a
+ * put, go on while there is waste. Returns false for lack of memory. */
+static bool make_room(struct block_service *service, struct rpc_request *put)
+{
+    struct room_job *job = malloc(sizeof *job);
+
+    if (job == NULL) {
+        return false;
+    }
+    *job = (struct room_job){
+        .job = { .run = run_room_job },
+        .service = service,
+        .put = put,
+        .until_ms = clock_mono_ms() + (put != NULL ? ROOM_MS : ROOM_MS / 4),
+    };
+    thread_pool_submit(service->room, &job->job);
+    return true;
+}
+
+static void put_block(struct block_service *service,
+                      struct rpc_request *request,
+                      bool is_direct)
+{
+    struct outcome outcome = try_put(service, request, is_direct);
+
+    if (outcome.rc != -ENOSPC || !make_room(service, request)) {
+        reply_put(service, request, &outcome);
+    }
 }
 
 static void serve_put(struct rpc_request *request, void *context)
@@ -328,7 +405,14 @@ static int get_stats(struct block_service *service,
         *msg = why;
         return -EIO;
     }
-    return block_store_stats(service->store, ret_stats);
+    rc = block_store_stats(service->store, ret_stats);
+    /* A writer that waits for space polls these figures. */
+    if (rc == 0 && block_compact_is_urgent(ret_stats) &&
+        !atomic_exchange(&service->is_making_room, true) &&
+        !make_room(service, NULL)) {
+        service->is_making_room = false;
+    }
+    return rc;
 }
 
 static void set_instances(struct block_service *service,
@@ -632,6 +716,9 @@ int block_service_new(const struct block_service_options *options,
     if (rc == 0) {
         rc = thread_pool_new_shared("block-stats", 1, &service->stats);
     }
+    if (rc == 0) {
+        rc = thread_pool_new_shared("block-room", 1, &service->room);
+    }
     if (rc < 0) {
         block_service_free(service);
         return rc;
@@ -659,6 +746,7 @@ void block_service_free(struct block_service *service)
     thread_pool_free(service->admin);
     thread_pool_free(service->deletes);
     thread_pool_free(service->stats);
+    thread_pool_free(service->room); /* the others submit to it */
     (void)pthread_mutex_destroy(&service->lock);
     free(service);
 }

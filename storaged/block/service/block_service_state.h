@@ -24,6 +24,8 @@ struct block_service {
     int64_t slow_until_ms;      /* atomic: until then pollers do no puts */
     struct thread_pool *direct; /* owned: one thread for direct puts */
     atomic_uint n_direct;       /* puts in that pool */
+    struct thread_pool *room;   /* owned: one thread that compacts urgently */
+    atomic_bool is_making_room; /* that pool has a job without a put */
     block_service_stats_cb *send_stats; /* may be NULL */
     void *stats_context;                /* borrowed */
     _Atomic int64_t first_stats_ms; /* of the first NodeStats reply; 0: none */

@@ -678,6 +678,38 @@ START_TEST(full_node_takes_what_makes_room)
 }
 END_TEST
 
+/* Only the reserve is left, and no page of the only segment is free. */
+START_TEST(full_node_compacts_before_it_refuses)
+{
+    const struct object_id dead = { 7, 2 };
+    struct block_key key;
+    struct block_store_stats stats;
+    uint64_t before;
+    uint64_t n;
+
+    for (uint32_t i = 0; i < 2000; i++) {
+        key = fixture_key(1 + i % 2, i, 0);
+        ck_assert_int_eq(fixture_put(store, &key, 0, 1500), 0);
+    }
+    ck_assert_int_eq(block_store_delete_objects(store, &dead, 1, &n), 0);
+    ck_assert_int_eq(block_store_stats(store, &stats), 0);
+    stop_node();
+    fixture_options.reserve = (stats.available + stats.reserve) / 8 * 9;
+    start_node();
+    before = fixture_disk_usage();
+    key = fixture_key(3, 0, 0);
+    /* A slow machine may need several turns. */
+    for (int i = 0; i < 10 && fixture_disk_usage() > before / 3 * 2; i++) {
+        ck_assert_int_eq(put(&key, 0, 10000), ENOSPC);
+    }
+    ck_assert_uint_le(fixture_disk_usage(), before / 3 * 2);
+    for (uint32_t i = 0; i < 2000; i += 2) {
+        key = fixture_key(1, i, 0);
+        ck_assert_int_eq(fixture_check(store, &key, 0, 1500), 0);
+    }
+}
+END_TEST
+
 START_TEST(damaged_block_is_told)
 {
     struct block_key key = fixture_key(1, 0, 0);
@@ -717,6 +749,7 @@ static Suite *block_service_suite(void)
     tcase_add_test(tcase, figures_are_told);
     tcase_add_test(tcase, full_node_says_so);
     tcase_add_test(tcase, full_node_takes_what_makes_room);
+    tcase_add_test(tcase, full_node_compacts_before_it_refuses);
     tcase_add_test(tcase, damaged_block_is_told);
     suite_add_tcase(suite, tcase);
     return suite;
