@@ -282,10 +282,6 @@ static void form_cluster(void)
     uint64_t capacity = CAPACITY / k;
     struct layout layout = { has_tiers ? 2 : 1, k, 0, capacity / 100 };
 
-    /* Tiny segments and blocks leave parts of pages unused, which a node frees
-     * only in sealed segments, and not when a writer waits. */
-    choice_preset("limit.segment_size.shrinks", 0);
-    choice_preset("shape.unit_shift", choose("full.unit_shift", 4, 6));
     choice_preset("shape.m", m);
     choice_preset("shape.k", n - m);
     cluster_form_plain(n, capacity);
