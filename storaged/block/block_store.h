@@ -255,7 +255,7 @@ MUST_CHECK int block_store_verify(struct block_store *store,
 /* Reclaim space that erasing could not free because live blocks are too close
  * to dead ones: move some blocks of a mostly dead segment to the end of the
  * log. `*ret_bytes` is the amount moved, 0 if no segment is worth compacting.
- * One call at a time.
+ * A call beside another one gets -EAGAIN.
  * Errors: -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int block_store_compact(struct block_store *store,
                                    uint64_t *ret_bytes);
