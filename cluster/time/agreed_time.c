@@ -227,12 +227,13 @@ struct expiry_time agreed_time_get_expiry(struct agreed_time *time)
     int64_t agreed_ms = clock_local_ns() / NS_PER_MS;
 
     if (time == NULL) {
-        return (struct expiry_time){ agreed_ms, agreed_ms, 0 };
+        return (struct expiry_time){ agreed_ms, agreed_ms, agreed_ms, 0 };
     }
     LOCK_GUARD(&time->lock);
     agreed_ms = advance_locked(time, 0);
     return (struct expiry_time){
         .agreed_ms = agreed_ms,
+        .begin_ms = MAX(agreed_ms, expiry_clock_latest_ms(&time->expiry)),
         .due_ms = expiry_clock_read(time->expiry.time_ms, agreed_ms),
         .steady_since_ms =
             MAX(agreed_ms - expiry_clock_steady_ms(&time->expiry), 0),

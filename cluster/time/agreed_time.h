@@ -54,7 +54,8 @@ MUST_CHECK int agreed_time_get(struct agreed_time *time, int64_t *ret_ns);
 
 /* The times for deleting, in milliseconds since the epoch. */
 struct expiry_time {
-    int64_t agreed_ms; /* periods begin at it; 0: there is none */
+    int64_t agreed_ms; /* 0: there is none */
+    int64_t begin_ms;  /* of a period: `agreed_ms`, unless that may be stale */
     int64_t due_ms;    /* periods up to it are over; 0 without `agreed_ms` */
     /* The agreed time has not jumped since then, so a period that began later
      * is over by `agreed_ms`. Only for nodes. */

@@ -31,6 +31,7 @@ void expiry_clock_run(struct expiry_clock *clock, int64_t elapsed_ms)
         return;
     }
     clock->time_ms += elapsed_ms;
+    clock->ahead_ms += clock->is_ahead ? elapsed_ms : 0;
     for (size_t i = 0; i < clock->n_jumps; i++) {
         clock->jumps[i].left_ms -= elapsed_ms;
         due_ms += clock->jumps[i].left_ms <= 0 ? clock->jumps[i].size_ms : 0;
@@ -60,13 +61,26 @@ static void step_back(struct expiry_clock *clock, int64_t size_ms)
     }
 }
 
-void expiry_clock_follow(struct expiry_clock *clock, int64_t agreed_ms)
+int64_t expiry_clock_latest_ms(const struct expiry_clock *clock)
 {
-    int64_t step_ms = agreed_ms - clock->time_ms;
+    int64_t latest_ms = clock->time_ms;
 
     for (size_t i = 0; i < clock->n_jumps; i++) {
-        step_ms -= clock->jumps[i].size_ms;
+        latest_ms += clock->jumps[i].size_ms;
     }
+    return latest_ms;
+}
+
+void expiry_clock_follow(struct expiry_clock *clock, int64_t agreed_ms)
+{
+    int64_t step_ms = agreed_ms - expiry_clock_latest_ms(clock);
+
+    clock->is_ahead = clock->time_ms - agreed_ms > EXPIRY_CLOCK_TOLERANCE_MS &&
+                      clock->ahead_ms < EXPIRY_CLOCK_STALE_MS;
+    if (clock->is_ahead) {
+        return;
+    }
+    clock->ahead_ms = 0;
     if (clock->time_ms == 0) {
         clock->time_ms = agreed_ms;
     } else if (step_ms >= JUMP_MS_MIN) {

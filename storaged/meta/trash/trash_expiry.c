@@ -59,7 +59,7 @@ static bool decide(struct run *run, Gabion__TrashEntry *entry)
         return false;
     }
     if (keep_s > 0) {
-        entry->since_ms = run->time.agreed_ms + clock_mono_ms() - run->began_ms;
+        entry->since_ms = run->time.begin_ms + clock_mono_ms() - run->began_ms;
         entry->until_ms = entry->since_ms + INT64_C(1000) * keep_s;
     }
     return true;

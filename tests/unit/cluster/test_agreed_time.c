@@ -123,6 +123,41 @@ START_TEST(each_shutdown_waits_on_its_own)
 }
 END_TEST
 
+/* The server runs for 8 h a day. It boots with a fixed date, or with that of
+ * its last boot. */
+START_TEST(a_stale_date_at_each_boot_does_not_stop_expiry)
+{
+    struct expiry_clock clock = { .time_ms = START_MS };
+
+    for (int64_t now_ms = START_MS + DAY_MS; now_ms < START_MS + 60 * DAY_MS;
+         now_ms += DAY_MS) {
+        int64_t stale_ms = _i == 0 ? START_MS : now_ms - DAY_MS;
+
+        expiry_clock_follow(&clock, stale_ms);
+        ck_assert_int_le(expiry_clock_read(clock.time_ms, stale_ms), stale_ms);
+        expiry_clock_run(&clock, 30000);
+        expiry_clock_follow(&clock, now_ms + 30000);
+        ck_assert_int_le(now_ms - clock.time_ms, 4 * DAY_MS);
+        expiry_clock_run(&clock, 8 * HOUR_MS);
+    }
+}
+END_TEST
+
+START_TEST(a_step_back_counts_after_an_hour)
+{
+    struct expiry_clock clock = { .time_ms = START_MS + 30 * DAY_MS };
+
+    expiry_clock_follow(&clock, START_MS);
+    expiry_clock_run(&clock, HOUR_MS - 1);
+    expiry_clock_follow(&clock, START_MS + HOUR_MS - 1);
+    ck_assert_int_gt(clock.time_ms, START_MS + 30 * DAY_MS);
+    expiry_clock_run(&clock, 1);
+    expiry_clock_follow(&clock, START_MS + HOUR_MS);
+    expiry_clock_follow(&clock, START_MS + 30 * DAY_MS);
+    ck_assert_int_eq(clock.time_ms, START_MS + HOUR_MS);
+}
+END_TEST
+
 START_TEST(small_jumps_count_at_once_but_do_not_add_up)
 {
     const int64_t step_ms = EXPIRY_CLOCK_TOLERANCE_MS;
@@ -289,6 +324,20 @@ START_TEST(a_confirmation_ends_at_the_agreed_time)
 }
 END_TEST
 
+START_TEST(a_stale_date_neither_ends_nor_shortens_a_period)
+{
+    struct expiry_time time;
+
+    start(1);
+    await_result(0, 0);
+    fakes[1].ahead_s = fakes[2].ahead_s = -DAY;
+    await_result(0, -DAY);
+    time = agreed_time_get_expiry(agreed);
+    ck_assert(is_ahead(time.due_ms * 1000000, -DAY));
+    ck_assert(is_ahead(time.begin_ms * 1000000, 0));
+}
+END_TEST
+
 START_TEST(a_node_alone_has_no_time)
 {
     int64_t now_ns;
@@ -353,6 +402,9 @@ int main(void)
     tcase_add_loop_test(vote, a_jump_counts_after_a_day_unless_it_is_taken_back,
                         0, 2);
     tcase_add_loop_test(vote, each_shutdown_waits_on_its_own, 0, 2);
+    tcase_add_loop_test(vote, a_stale_date_at_each_boot_does_not_stop_expiry, 0,
+                        2);
+    tcase_add_test(vote, a_step_back_counts_after_an_hour);
     tcase_add_test(vote, small_jumps_count_at_once_but_do_not_add_up);
     suite_add_tcase(suite, vote);
     tcase_set_timeout(rpc, 120);
@@ -363,6 +415,7 @@ int main(void)
         rpc, a_client_takes_the_result_of_any_node_and_not_its_clock, 0, NODES);
     tcase_add_loop_test(rpc, the_expiry_clock_comes_from_the_other_nodes, 0, 2);
     tcase_add_test(rpc, a_confirmation_ends_at_the_agreed_time);
+    tcase_add_test(rpc, a_stale_date_neither_ends_nor_shortens_a_period);
     tcase_add_test(rpc, a_node_alone_has_no_time);
     tcase_add_loop_test(
         rpc, a_large_cluster_reads_more_clocks_until_the_vote_is_clear, 0,
