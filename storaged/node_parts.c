@@ -199,6 +199,9 @@ static void on_bootstrapped(void *context,
     struct node *node = context;
     struct errmsg msg = { "" };
 
+    if (state == FORMATION_FORMED) {
+        clock_keeper_bootstrap(&node->clock, list->created_ns / 1000000);
+    }
     node->meta_error = node_parts_open_meta(node, state, list, &msg);
     if (node->meta_error != 0) {
         log_error("cannot open the metadata error=\"%s\"", msg.text);

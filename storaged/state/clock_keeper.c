@@ -3,10 +3,12 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/state/state_file.h"
@@ -20,6 +22,9 @@
 
 /* A clock that has been set by more than this is saved at once. */
 #define STEP_MS 2000
+
+/* The time of a node that knows none. Every date is a jump from it. */
+#define UNKNOWN_MS 1
 
 static_assert(STEADY_PERIOD_MS < EXPIRY_CLOCK_TOLERANCE_MS);
 
@@ -47,10 +52,10 @@ void clock_keeper_create(const char *dir, int64_t known_ms)
     int rc;
 
     (void)snprintf(path, sizeof path, "%s/" NAME, dir);
-    if (known_ms <= 0 || access(path, F_OK) == 0 || errno != ENOENT) {
+    if (access(path, F_OK) == 0 || errno != ENOENT) {
         return;
     }
-    stored.time_ms = known_ms;
+    stored.time_ms = MAX(known_ms, UNKNOWN_MS);
     rc = state_file_save_in(dir, NAME, &stored.base);
     if (rc != 0) {
         log_warn("cannot create the expiry clock dir=%s error=\"%s\"", dir,
@@ -64,7 +69,7 @@ void clock_keeper_init(struct clock_keeper *keeper,
                        struct agreed_time *time)
 {
     ProtobufCMessage *message = NULL;
-    struct expiry_clock clock = { 0 };
+    struct expiry_clock clock = { .time_ms = UNKNOWN_MS };
     int rc = state_file_load_in(dir, NAME, &gabion__expiry_clock__descriptor,
                                 &message, &(struct errmsg){ "" });
 
@@ -72,16 +77,15 @@ void clock_keeper_init(struct clock_keeper *keeper,
         rc = decode((const Gabion__ExpiryClock *)message, &clock);
         protobuf_c_message_free_unpacked(message, NULL);
     }
-    /* Any date is then a jump, unless other nodes confirm it. */
     if (rc != 0 && rc != -ENOENT) {
         log_warn("cannot read the expiry clock dir=%s error=\"%s\"", dir,
                  err_text(rc));
-        clock.time_ms = 1;
     }
     *keeper = (struct clock_keeper){ .cluster = cluster,
                                      .time = time,
                                      .saved_time_ms = clock.time_ms,
                                      .saved_at_ms = clock_mono_ms() };
+    (void)pthread_mutex_init(&keeper->lock, NULL);
     (void)snprintf(keeper->dir, sizeof keeper->dir, "%s", dir);
     agreed_time_set_clock(time, &clock);
 }
@@ -98,13 +102,15 @@ static bool is_due(const struct clock_keeper *keeper,
 
 void clock_keeper_save(struct clock_keeper *keeper, bool is_final)
 {
-    const struct expiry_clock clock = agreed_time_get_clock(keeper->time);
+    struct expiry_clock clock;
     Gabion__ExpiryClock stored = GABION__EXPIRY_CLOCK__INIT;
     int64_t sizes_ms[EXPIRY_CLOCK_JUMPS_MAX];
     int64_t lefts_ms[EXPIRY_CLOCK_JUMPS_MAX];
     int rc;
 
-    if (clock.time_ms == 0 || !(is_final || is_due(keeper, &clock))) {
+    LOCK_GUARD(&keeper->lock);
+    clock = agreed_time_get_clock(keeper->time);
+    if (!is_final && !is_due(keeper, &clock)) {
         return;
     }
     for (size_t i = 0; i < clock.n_jumps; i++) {
@@ -121,6 +127,21 @@ void clock_keeper_save(struct clock_keeper *keeper, bool is_final)
     if (rc != 0) { /* the node reports a full or failing disk anyway */
         log_debug("cannot save the expiry clock error=\"%s\"", err_text(rc));
     }
+}
+
+/* The date may be only this machine's, so an earlier agreed time replaces it at
+ * once. */
+void clock_keeper_bootstrap(struct clock_keeper *keeper, int64_t created_ms)
+{
+    const struct expiry_clock clock = {
+        .time_ms = expiry_clock_read(created_ms, clock_real_ns() / 1000000),
+        .ahead_ms = EXPIRY_CLOCK_STALE_MS,
+    };
+
+    if (clock.time_ms > agreed_time_get_clock(keeper->time).time_ms) {
+        agreed_time_set_clock(keeper->time, &clock);
+    }
+    clock_keeper_save(keeper, true);
 }
 
 static void handle_confirm_time(struct rpc_request *rpc, void *context)
