@@ -5,17 +5,21 @@
 #include <time.h>
 
 #include "cluster/time/clock_poll.h"
+#include "cluster/time/expiry_clock.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
+
+#define NS_PER_MS INT64_C(1000000)
 
 #define PATIENCE_MS 5000
 #define TRY_MS      2000
 #define PAUSE_MS    200
 
-/* Errors: those of clock_poll_run() */
+/* `ret_expiry_ns` may be NULL. Errors: those of clock_poll_run() */
 static int adopt_until(struct rpc_client *rpc,
                        const struct cluster_map *map,
-                       int64_t until_ms)
+                       int64_t until_ms,
+                       int64_t *ret_expiry_ns)
 {
     struct backoff backoff = backoff_until(until_ms, PAUSE_MS);
     struct clock_poll poll = { .rpc = rpc };
@@ -28,24 +32,50 @@ static int adopt_until(struct rpc_client *rpc,
     if (rc == 0) {
         clock_correct(boot_ns);
     }
+    if (rc == 0 && ret_expiry_ns != NULL) {
+        int64_t now_ns = clock_boot_ns();
+        /* Nodes of 0.6.0 expire by the agreed time. */
+        int64_t expiry_boot_ns =
+            poll.expiry_boot_ns != INT64_MIN ? poll.expiry_boot_ns : boot_ns;
+
+        *ret_expiry_ns =
+            NS_PER_MS * expiry_clock_read((expiry_boot_ns + now_ns) / NS_PER_MS,
+                                          (boot_ns + now_ns) / NS_PER_MS);
+    }
     return rc;
+}
+
+/* Describe an error of adopt_until(). Returns 0 or -EAGAIN. */
+static int describe(int rc, const char *action, struct errmsg *msg)
+{
+    if (rc == 0) {
+        return 0;
+    }
+    errmsg_set(msg,
+               "cannot %s, because there is no agreed time: %s, see gabion "
+               "status",
+               action,
+               rc == -ERANGE ? "the nodes' clocks differ"
+                             : "too few nodes reply");
+    return -EAGAIN;
 }
 
 int cluster_time_adopt(struct rpc_client *rpc,
                        const struct cluster_map *map,
                        struct errmsg *msg)
 {
-    int rc = adopt_until(rpc, map, clock_mono_ms() + PATIENCE_MS);
+    return describe(adopt_until(rpc, map, clock_mono_ms() + PATIENCE_MS, NULL),
+                    "date the certificate", msg);
+}
 
-    if (rc != 0) {
-        errmsg_set(msg,
-                   "cannot date the certificate, because there is no agreed "
-                   "time: %s, see gabion status",
-                   rc == -ERANGE ? "the nodes' clocks differ"
-                                 : "too few nodes reply");
-        return -EAGAIN;
-    }
-    return 0;
+int cluster_time_expiry(struct rpc_client *rpc,
+                        const struct cluster_map *map,
+                        int64_t *ret_ns,
+                        struct errmsg *msg)
+{
+    return describe(
+        adopt_until(rpc, map, clock_mono_ms() + PATIENCE_MS, ret_ns),
+        "delete by age", msg);
 }
 
 void cluster_time_try(const char *identity, char *const *seeds, size_t n_seeds)
@@ -61,7 +91,7 @@ void cluster_time_try(const char *identity, char *const *seeds, size_t n_seeds)
     if (n_seeds > 0 &&
         (cluster_client_new(identity, &rpc, &ignored) != 0 ||
          cluster_client_get_map(rpc, &query, &map, &ignored) != 0 ||
-         adopt_until(rpc, map, query.deadline_ms) != 0)) {
+         adopt_until(rpc, map, query.deadline_ms, NULL) != 0)) {
         (void)fputs("warning: cannot get the agreed time from the nodes, using "
                     "this machine's clock\n",
                     stderr);

@@ -1,4 +1,5 @@
-/* The agreed time, for commands that date a certificate or a join token. */
+/* The agreed time, for commands that date a certificate or a join token, and
+ * the expiry clock, for those that delete by age. */
 #pragma once
 
 #include "cluster/calls/cluster_client.h"
@@ -10,6 +11,13 @@
 MUST_CHECK int cluster_time_adopt(struct rpc_client *rpc,
                                   const struct cluster_map *map,
                                   struct errmsg *msg);
+
+/* Like cluster_time_adopt(), and get the time up to which things expire
+ * (cluster/time/expiry_clock.h), since the epoch. */
+MUST_CHECK int cluster_time_expiry(struct rpc_client *rpc,
+                                   const struct cluster_map *map,
+                                   int64_t *ret_ns,
+                                   struct errmsg *msg);
 
 /* Like cluster_time_adopt(), for a command that must also work without the
  * cluster. If there are seeds but no agreed time, it prints a warning.

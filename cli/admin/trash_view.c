@@ -6,10 +6,12 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cli/admin/cluster_time.h"
 #include "cli/local_mount.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/trash_key.h"
 #include "cluster/snapshot/cluster_pause.h"
+#include "cluster/time/expiry_clock.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/config.h"
@@ -436,6 +438,7 @@ bool trash_view_selects(const struct trash_view *view,
 
 static int parse_age(const struct trash_view *view,
                      const char *option,
+                     int64_t now_ns,
                      int64_t *time_ns)
 {
     const char *text = tree_call_option(view->call, option);
@@ -450,7 +453,7 @@ static int parse_age(const struct trash_view *view,
                    text);
         return -EINVAL;
     }
-    *time_ns = clock_real_ns() - age_ms * 1000000;
+    *time_ns = now_ns - age_ms * 1000000;
     return 0;
 }
 
@@ -493,8 +496,8 @@ int trash_view_open(struct trash_view *view,
     int rc;
 
     trash_view_init(view, call, msg);
-    if (parse_age(view, "since", &view->since_ns) != 0 ||
-        parse_age(view, "before", &view->before_ns) != 0) {
+    if (parse_age(view, "since", clock_real_ns(), &view->since_ns) != 0 ||
+        parse_age(view, "before", clock_real_ns(), &view->before_ns) != 0) {
         return -EINVAL;
     }
     if (call->map->feature_level < FEATURE_LEVEL_TRASH) {
@@ -513,6 +516,25 @@ int trash_view_open(struct trash_view *view,
         msg->text[0] = '\0';
     }
     return rc;
+}
+
+int trash_view_use_expiry(struct trash_view *view)
+{
+    const struct tree_call *call = view->call;
+    int64_t expiry_ns;
+
+    if (tree_call_option(call, "before") == NULL) {
+        return 0;
+    }
+    if (cluster_time_expiry(call->rpc, call->map, &expiry_ns, view->msg) != 0) {
+        return -ERR_NO_AGREED_TIME;
+    }
+    if ((clock_real_ns() - expiry_ns) / 1000000 > EXPIRY_CLOCK_TOLERANCE_MS) {
+        (void)fputs("gabion: note: expiry is behind the date, so --before "
+                    "selects less: see gabion status\n",
+                    stderr);
+    }
+    return parse_age(view, "before", expiry_ns, &view->before_ns);
 }
 
 void trash_view_close(struct trash_view *view)

@@ -52,6 +52,10 @@ MUST_CHECK int trash_view_open(struct trash_view *view,
                                struct errmsg *msg);
 void trash_view_close(struct trash_view *view);
 
+/* Count --before from the nodes' expiry clock instead of the date, as a command
+ * that deletes must. Errors: -ERR_NO_AGREED_TIME */
+MUST_CHECK int trash_view_use_expiry(struct trash_view *view);
+
 /* The route of a request about the trash to the shard of an inode. */
 struct stub_route trash_view_to_inode(struct trash_view *view, uint64_t ino);
 

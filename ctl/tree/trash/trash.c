@@ -197,6 +197,9 @@ static int empty(const struct tree_call *call, struct errmsg *msg)
     int rc = trash_view_open(&view, call, msg);
 
     if (rc == 0) {
+        rc = trash_view_use_expiry(&view);
+    }
+    if (rc == 0) {
         rc = trash_view_load(&view);
     }
     for (size_t i = 0; rc == 0 && i < view.n_items; i++) {
