@@ -136,3 +136,10 @@ void status_fetch_schedules(struct cluster_status *status,
  * Errors: those of clock_vote_count() */
 MUST_CHECK int status_count_votes(const struct cluster_status *status,
                                   struct clock_vote *ret_vote);
+
+struct status_expiry {
+    int64_t agreed_ms; /* since the epoch; 0: there is none */
+    int64_t lag_ms;    /* of the furthest expiry clock */
+};
+
+struct status_expiry status_find_expiry(const struct cluster_status *status);

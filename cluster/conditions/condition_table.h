@@ -137,6 +137,10 @@
     ROW(NO_AGREED_TIME, "no_agreed_time", WARNING, 0, \
         "no majority of the hosts agree on the time, so nothing expires", "start the nodes that are down, and check NTP") \
     ROW(CLOCK_SKEW, "clock_skew", WARNING, 0, "a clock is wrong", "check NTP") \
+    ROW(EXPIRY_BEHIND, "expiry_behind", INFO, 0, \
+        "expiry is behind the date", "it catches up after a day of running time, or with 'gabion cluster confirm-time'") \
+    ROW(EXPIRY_FAR_BEHIND, "expiry_far_behind", WARNING, 0, "expiry is over a week behind the date", \
+        "correct a wrong date within a day, or accept a right one with 'gabion cluster confirm-time'") \
     ROW(CERTIFICATE_EXPIRING, "certificate_expiring", WARNING, 0, \
         "the certificate of a node or gateway expires soon", ADVICE_RENEWAL) \
     ROW(RENEWAL_FAILING, "renewal_failing", WARNING, 0, "a certificate cannot be renewed", ADVICE_RENEWAL) \

@@ -1,12 +1,20 @@
 /* The clocks of nodes, mounts, gateways and this machine. */
 #include <errno.h>
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "cluster/conditions/finders.h"
 #include "cluster/time/clock_vote.h"
+#include "cluster/time/expiry_clock.h"
 #include "common/clock.h"
+#include "common/config.h"
 
 #define NS_PER_MS INT64_C(1000000)
+#define HOUR_S    UINT64_C(3600)
+#define DAY_S     UINT64_C(86400)
+
+/* A server that is off at night and at weekends lags by up to five days. */
+#define LAG_S_MAX (7 * DAY_S)
 
 int status_count_votes(const struct cluster_status *status,
                        struct clock_vote *ret_vote)
@@ -22,6 +30,44 @@ int status_count_votes(const struct cluster_status *status,
                                     node->clock_error_ms * NS_PER_MS };
     }
     return clock_vote_count(status->map, readings, ret_vote);
+}
+
+struct status_expiry status_find_expiry(const struct cluster_status *status)
+{
+    int64_t agreed_ms = 0;
+    int64_t time_ms = 0;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
+
+        if (reply != NULL && reply->agreed_ns > 0) {
+            agreed_ms = MAX(agreed_ms, reply->agreed_ns / NS_PER_MS);
+            time_ms = MAX(time_ms, reply->expiry_ns / NS_PER_MS);
+        }
+    }
+    return (struct status_expiry){
+        agreed_ms,
+        time_ms > 0 ? agreed_ms - expiry_clock_read(time_ms, agreed_ms) : 0
+    };
+}
+
+static void check_expiry(struct findings *findings)
+{
+    uint64_t lag_s =
+        (uint64_t)status_find_expiry(findings->status).lag_ms / 1000;
+    uint64_t unit_s = lag_s >= 2 * DAY_S    ? DAY_S
+                      : lag_s >= 2 * HOUR_S ? HOUR_S
+                                            : 60;
+
+    /* The clocks of a new cluster start before its first leader. */
+    if (lag_s > 0 && findings->status->shards[0].leader != NULL) {
+        findings_add(
+            findings,
+            lag_s > LAG_S_MAX ? CONDITION_EXPIRY_FAR_BEHIND
+                              : CONDITION_EXPIRY_BEHIND,
+            "expiry is %s behind after a shutdown or a jump of the date",
+            config_print_seconds(lag_s - lag_s % unit_s).text);
+    }
 }
 
 static void check_offset(struct findings *findings,
@@ -89,6 +135,7 @@ void find_clocks(struct findings *findings)
             findings_advise(findings, "start the nodes that are down");
         }
     }
+    check_expiry(findings);
     if (rc == -ERANGE) { /* the largest group may be the wrong one */
         vote.median = (struct clock_reading){ .is_known = true };
     }

@@ -7,7 +7,7 @@
 #include "cluster/calls/routes.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
-#include "ctl/status/status_clocks.h"
+#include "ctl/status/status.h"
 
 #define STATUS_MS 3000
 
@@ -42,7 +42,7 @@ static int confirm(const struct tree_call *call,
                    const struct cluster_status *status,
                    struct errmsg *msg)
 {
-    const struct status_expiry expiry = status_clocks_expiry(status);
+    const struct status_expiry expiry = status_find_expiry(status);
     int64_t boot_ms = expiry.agreed_ms - clock_boot_ms();
     struct errmsg warning;
     int rc;

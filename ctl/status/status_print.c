@@ -11,7 +11,6 @@
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_classes.h"
-#include "ctl/status/status_clocks.h"
 #include "ctl/status/status_conditions.h"
 #include "ctl/status/status_disks.h"
 #include "ctl/status/status_durability.h"
@@ -335,7 +334,6 @@ static void print_summary(const struct cluster_status *status, FILE *file)
     status_print_repair(status, file);
     print_hosts(status, file);
     maintenance_status_print(map, file);
-    status_clocks_print(status, file);
     status_durability_print(status, NULL, file);
     status_classes_print(status, file);
 }

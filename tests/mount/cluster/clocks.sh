@@ -47,7 +47,7 @@ has_snapshots() {
     [ "$(gabion snapshot list /plan | grep -c auto)" = "$1" ]
 }
 expiry_lags() {
-    { gabion status || true; } | contains -E '^expiry: (29|30) days behind'
+    { gabion status || true; } | contains -E '^warning: expiry is (29|30)d behind'
 }
 stamps_now() {
     touch "$mnt/probe" && is_now "$(stat -c %Y "$mnt/probe")"
@@ -125,6 +125,16 @@ rm "$work"/cluster/node[123]/data/clock
 for id in 1 2 3; do with_clock $id cluster start $id; done
 await_agreement 1
 wait_until 60 expiry_lags || fail "the first start trusts the date"
+
+echo "and if a node with an empty disk starts first"
+for id in 1 2 3; do cluster stop $id; done
+rm -r "$work"/cluster/node3/data/*
+for id in 3 1 2; do with_clock $id cluster start $id; done
+await_agreement 1
+wait_healthy "after the replacement of a disk"
+expiry_lags || fail "an empty disk trusts the date"
+set_clocks $((30 * day)) admin
+with_clock admin gabion trash empty /week --before 14d | contains "deleted 0 " || fail "--before trusts the date"
 discard brief 3s
 wait_until 60 has_expired brief || fail "a period that began after the jump does not end"
 wait_until 60 has_snapshots 2 || fail "a snapshot with a wrong date has displaced another"

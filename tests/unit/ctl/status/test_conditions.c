@@ -171,6 +171,12 @@ static void set_clocks(int64_t first_ms, int64_t step_ms)
     }
 }
 
+static void delay_expiry(int64_t days)
+{
+    first->agreed_ns = clock_real_ns();
+    first->expiry_ns = first->agreed_ns - days * DAY_S * 1000000000;
+}
+
 static void slow_down(bool is_link)
 {
     first->slow_part = NEW(Gabion__SlowPart *,
@@ -338,6 +344,8 @@ static const char *produce_fault(enum condition_id id)
     CASE(BACKUP_IN_CLUSTER, "stored in this cluster", add_backup()->stored->is_in_cluster = true)
     CASE(NO_AGREED_TIME, "no agreed time", set_clocks(0, 3600000))
     CASE(CLOCK_SKEW, "node 1: clock skew", set_clocks(3600000, 0))
+    CASE(EXPIRY_BEHIND, "expiry is 2d behind", delay_expiry(2))
+    CASE(EXPIRY_FAR_BEHIND, "expiry is 30d behind", delay_expiry(30))
     CASE(CERTIFICATE_EXPIRING, "node 1: its certificate expires", first->certificate_ends_s = clock_real_s() + DAY_S)
     CASE(RENEWAL_FAILING, "renewal fails", first->renewal_fails = true)
     CASE(CALLER_EXPIRING, "admin/ann: its certificate", first->n_caller = 1;
