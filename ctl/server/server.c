@@ -22,6 +22,8 @@
 /* After this, a start shows all warnings, and no longer holds up the boot. */
 #define START_MS 60000
 
+#define LOCKED_RETRY_MS 4000
+
 struct server {
     struct server_nodes nodes;
     struct child gateway, dashboard, notifier;
@@ -257,7 +259,29 @@ static int serve(struct server *server, struct errmsg *msg)
     /* They need the nodes until they have ended. */
     children_stop(&server->nodes.children, services,
                   sizeof services / sizeof(struct child *));
-    return rc == -EINTR ? 0 : rc;
+    return rc;
+}
+
+/* Errors: those of server_disks_open(); -EINTR */
+static int open_disks(struct server_nodes *nodes,
+                      const struct server_options *options,
+                      struct errmsg *msg)
+{
+    int64_t until_ms = clock_mono_ms() + START_MS;
+    int rc = server_disks_open(&nodes->disks, options, msg);
+
+    while (rc == -EAGAIN && clock_mono_ms() < until_ms) {
+        int64_t retry_ms = clock_mono_ms() + LOCKED_RETRY_MS;
+
+        while (clock_mono_ms() < retry_ms) {
+            if (children_poll(&nodes->children) != 0) {
+                return -EINTR;
+            }
+        }
+        server_disks_close(&nodes->disks);
+        rc = server_disks_open(&nodes->disks, options, msg);
+    }
+    return rc;
 }
 
 int server_run(const struct server_options *options, struct errmsg *msg)
@@ -271,7 +295,7 @@ int server_run(const struct server_options *options, struct errmsg *msg)
         struct server_disks *disks = &server->nodes.disks;
 
         (void)umask(S_IRWXG | S_IRWXO); /* the copies of keys rely on it */
-        rc = server_disks_open(disks, options, msg);
+        rc = open_disks(&server->nodes, options, msg);
         if (rc == 0) {
             rc = check_ports(disks, msg);
         }
@@ -279,6 +303,7 @@ int server_run(const struct server_options *options, struct errmsg *msg)
             rc = serve(server, msg);
         }
         children_close(&server->nodes.children);
+        rc = rc == -EINTR ? 0 : rc;
         if (rc != 0 && rc != -EBUSY && options->notify != NULL) {
             notify_failure(options->notify, server_state_notified(disks),
                            msg->text);

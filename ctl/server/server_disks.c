@@ -338,6 +338,8 @@ int server_disks_activate(struct server_disks *disks, struct errmsg *msg)
 
 /* --------------------------------------------------------------- the start */
 
+#define LOCKED "%s is locked by another process"
+
 /* Resolve --dir or --metadata. `path` may be NULL. */
 static int resolve(struct server_disks *disks,
                    const char *path,
@@ -389,16 +391,37 @@ static int list_dirs(struct server_disks *disks,
     return rc;
 }
 
-/* Open the disks from index `first` on that have nodes. */
+/* Whether the machine's record shows that a lock on the disk is not that of its
+ * server. It may then pass, as when a hung process ends. */
+static bool may_await_lock(struct server_disks *disks,
+                           const struct server_disk *disk)
+{
+    const struct local_server *record = local_server_find(
+        (struct local_server_query){ .path = disk->path }, &disks->arena);
+
+    return record != NULL &&
+           !local_server_is_running(record->dir, &disks->arena);
+}
+
+/* Open the disks from index `first` on that have nodes. Sets `*locked` to the
+ * path of one that is left out because it is locked. */
 static int scan_from(struct server_disks *disks,
                      size_t first,
                      const bool *is_named,
+                     const char **locked,
                      struct errmsg *msg)
 {
     for (size_t i = first; i < disks->n; i++) {
         struct server_disk *disk = &disks->list[i];
         int rc = server_disks_scan(disks, disk, msg);
 
+        if (rc == -EBUSY && may_await_lock(disks, disk)) {
+            errmsg_set(msg, LOCKED, disk->path);
+            server_disks_leave_out(disks, disk, msg);
+            disk->is_refused = true;
+            *locked = disk->path;
+            continue;
+        }
         if (rc == -EBUSY || rc == -EEXIST) {
             return rc;
         }
@@ -446,6 +469,7 @@ static struct local_server *find_record(struct server_disks *disks)
  * replaced. */
 static int scan_added(struct server_disks *disks,
                       const bool *is_named,
+                      const char **locked,
                       struct errmsg *msg)
 {
     const struct local_server *record = disks->record;
@@ -463,6 +487,7 @@ static int scan_added(struct server_disks *disks,
     }
     if (successor != NULL && successor < &disks->list[n_listed]) {
         rc = server_disks_scan(disks, successor, msg);
+        rc = rc == -EBUSY && may_await_lock(disks, successor) ? -EAGAIN : rc;
     }
     for (size_t i = 0; i < record->n_disks && rc == 0; i++) {
         struct server_disk *disk;
@@ -471,24 +496,29 @@ static int scan_added(struct server_disks *disks,
             rc = server_disks_get(disks, record->disks[i].path, &disk, msg);
         }
     }
-    return rc == 0 ? scan_from(disks, n_listed, is_named, msg) : rc;
+    return rc == 0 ? scan_from(disks, n_listed, is_named, locked, msg) : rc;
 }
 
 static int open_existing(struct server_disks *disks,
                          const bool *is_named,
                          struct errmsg *msg)
 {
-    int rc = scan_from(disks, 0, is_named, msg);
+    const char *locked = NULL;
+    int rc = scan_from(disks, 0, is_named, &locked, msg);
 
     if (rc == 0) {
         rc = server_copies_rebuild_conf(disks, msg);
     }
     disks->record = find_record(disks);
     if (rc == 0 && disks->record != NULL) {
-        rc = scan_added(disks, is_named, msg);
+        rc = scan_added(disks, is_named, &locked, msg);
     }
     if (rc != 0 || next_pending(disks) != NULL) {
         return rc;
+    }
+    if (locked != NULL) {
+        errmsg_set(msg, "none of the disks can be used: " LOCKED, locked);
+        return -EAGAIN;
     }
     if (disks->record != NULL) {
         errmsg_set(msg,

@@ -80,7 +80,8 @@ struct server_disks {
 /* Lock the disks, create a cluster unless they have one, and activate them.
  * Prints a warning for each disk that is left out.
  *
- * Errors: -EBUSY another server has a disk; -EEXIST the disks contradict each
+ * Errors: -EBUSY another server has a disk; -EAGAIN the disks that it needs are
+ * locked, but not by this cluster's server; -EEXIST the disks contradict each
  * other; -ENOENT none can be used; -ENODEV a required one is not mounted;
  * -ENOKEY; -EADDRINUSE; -EINVAL; those of the filesystem */
 MUST_CHECK int server_disks_open(struct server_disks *disks,

@@ -111,6 +111,20 @@ await_status 'code == 0 and s["nodes"][1]["disk"].endswith("/c")'
 add_note on-the-new-disk
 stop
 
+echo "both disks are locked at the start, and become free in turn"
+exec {held}<a {held_longer}<c
+flock "$held"
+flock "$held_longer"
+launch a b --dashboard no
+wait_until 120 is_logged '/c is locked' || fail "the locked disk is not left out"
+flock -u "$held"
+wait_until 120 status_shows 's["nodes"][0]["up"]' 2>/dev/null || fail "the free disk waits for the locked one"
+flock -u "$held_longer"
+exec {held}<&- {held_longer}<&-
+await_ready
+await_status 'code == 0'
+stop
+
 echo "the replaced disk works again at the next start, and the new one is late"
 plug b
 unplug c
