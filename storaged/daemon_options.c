@@ -252,8 +252,8 @@ static const struct setting rows[] = {
     SETTING_TEXT("listen", listen, set_listen, "HOST:PORT", NULL,
         "where to listen; by default at the node's address in cluster.conf"),
     SETTING_OTHER("reserve", set_reserve, "SIZE|N%", NULL,
-        "free space that new blocks may not use; by default 1G or 1% of the "
-        "filesystem, whichever is less"),
+        "free space that new blocks may not use; by default 1% of the "
+        "filesystem, at least 1M for each shard and at most 1G"),
     SETTING_NUMBER("memory", memory, setting_size,
         MEMORY_BUDGET_MIN, MEMORY_BUDGET_MAX, "256M",
         "the limit of the node's resident size"),

@@ -13,7 +13,7 @@
 #include "common/tls/identity.h"
 #include "storaged/health/data_watch.h"
 
-/* Default `reserve`: 1 GiB or 1 % of the filesystem, whichever is smaller. */
+/* Default `reserve`: it depends on the filesystem (docs/failures.md). */
 #define NODE_RESERVE_DEFAULT UINT64_MAX
 
 struct node_config {

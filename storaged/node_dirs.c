@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
@@ -11,6 +12,10 @@
 #include "storaged/block/index_place.h"
 
 #define RESERVE_MAX ((uint64_t)1 << 30) /* of the default */
+
+/* However small the disk, each shard's write-ahead log grows to 256 KiB, and
+ * these logs may take a quarter of the reserve. */
+#define RESERVE_PER_SHARD ((uint64_t)1 << 20)
 
 /* The parent is synced in any case, because an interrupted start may have
  * created the directory. */
@@ -32,6 +37,13 @@ static int make_dir(const char *data,
         errmsg_set(msg, "cannot create %s: %s", *ret_path, err_text(rc));
     }
     return rc;
+}
+
+static uint64_t default_reserve(uint64_t total, size_t n_shards)
+{
+    uint64_t for_logs = MIN(n_shards * RESERVE_PER_SHARD, total / 4);
+
+    return MIN(MAX(total / 100, for_logs), RESERVE_MAX);
 }
 
 static int find_reserve(const struct node_config *config,
@@ -56,7 +68,7 @@ static int find_reserve(const struct node_config *config,
     if (config->reserve_ppm != 0) {
         *ret_reserve = (uint64_t)((double)total * config->reserve_ppm / 1e6);
     } else {
-        *ret_reserve = total / 100 < RESERVE_MAX ? total / 100 : RESERVE_MAX;
+        *ret_reserve = default_reserve(total, config->map->n_shards);
     }
     return 0;
 }
