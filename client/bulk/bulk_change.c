@@ -12,6 +12,7 @@
 
 #include "client/bulk/bulk.h"
 #include "client/bulk/op_queue_impl.h"
+#include "client/fs/fs_reserve.h"
 #include "client/meta/borrow.h"
 #include "client/whole/whole_impl.h"
 
@@ -51,6 +52,28 @@ int bulk_set_attr(struct op_queue *queue, uint64_t ino, struct bulk_attr attr)
     Gabion__SetAttr body = encode_attr(ino, &attr);
 
     return add(queue, ino, &body.base, 0);
+}
+
+int bulk_grow_reservation(const struct op_queue *queue,
+                          const Gabion__Attr *file,
+                          uint32_t policy,
+                          uint32_t usual)
+{
+    struct op_queue own = { .client = queue->client, .turn = queue->turn };
+    const struct bulk_attr attr = { BULK_SET_POLICY, .policy = policy };
+    uint64_t size = fs_reserve_count_uncovered(file, policy, usual);
+    int rc;
+
+    if (size == 0) {
+        return 0;
+    }
+    rc = fs_reserve_claim(own.client, file->ino, policy, size);
+    if (rc != 0 && rc != -EAGAIN) {
+        return rc;
+    }
+    rc = op_queue_finish(&own, bulk_set_attr(&own, file->ino, attr));
+    (void)fs_reserve_claim(own.client, file->ino, 0, 0); /* else it expires */
+    return rc;
 }
 
 int bulk_note_close(struct op_queue *queue, uint64_t file)

@@ -37,6 +37,16 @@ struct bulk_attr {
 MUST_CHECK int bulk_set_attr(struct op_queue *queue,
                              uint64_t ino,
                              struct bulk_attr attr);
+
+/* Call before a change of an existing file's policy is queued. If the file's
+ * reservation then needs more space, this claims it and sets the policy at
+ * once. `usual` is the default policy. Errors, which do not go to the queue's
+ * callback: -ENOSPC; those of the op */
+MUST_CHECK int bulk_grow_reservation(const struct op_queue *queue,
+                                     const Gabion__Attr *file,
+                                     uint32_t policy,
+                                     uint32_t usual);
+
 /* Replace the flags of common/file_flags.h. Needs feature level 5. */
 MUST_CHECK int bulk_set_flags(struct op_queue *queue,
                               uint64_t ino,

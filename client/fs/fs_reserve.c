@@ -67,13 +67,11 @@ static int await_room(struct client *client,
     return size <= room ? 0 : -ENOSPC;
 }
 
-static int claim(struct client *client,
-                 const struct inode *inode,
-                 uint32_t policy,
-                 uint64_t size)
+int fs_reserve_claim(struct client *client,
+                     uint64_t ino,
+                     uint32_t policy,
+                     uint64_t size)
 {
-    uint64_t ino = inode_number(inode);
-
     return CALL_RESERVE(meta_to_inode(client->meta, ino), NULL,
                         .session = session_number(client->session), .ino = ino,
                         .size = size, .policy = policy);
@@ -103,7 +101,8 @@ int fs_reserve_begin(struct fs_file *handle,
     }
     rc = length > room ? await_room(client, policy, length, room) : 0;
     if (rc == 0) {
-        rc = claim(client, handle->inode, policy, length);
+        rc = fs_reserve_claim(client, inode_number(handle->inode), policy,
+                              length);
         reservation->is_claimed = rc == 0;
     }
     return rc == -EAGAIN ? 0 : rc; /* the shard has too many claims */
@@ -113,18 +112,17 @@ int fs_reserve_begin(struct fs_file *handle,
 void fs_reserve_end(struct fs_file *handle, struct fs_reservation *reservation)
 {
     if (reservation->is_claimed && file_flush_keep_errors(handle->file) == 0) {
-        (void)claim(handle->client, handle->inode, 0, 0);
+        (void)fs_reserve_claim(handle->client, inode_number(handle->inode), 0,
+                               0);
     }
     quota_charge_end(&reservation->charge);
 }
 
-/* The bytes of a reservation that its present space does not cover under
- * `policy`. That space is in the cold tier. */
-static uint64_t count_uncovered(struct client *client,
-                                const Gabion__Attr *attr,
-                                uint32_t policy)
+/* A reservation's space is in the cold tier. */
+uint64_t fs_reserve_count_uncovered(const Gabion__Attr *attr,
+                                    uint32_t policy,
+                                    uint32_t usual)
 {
-    uint32_t usual = policies_get_default(&client->policies);
     uint32_t from = policy_cold(attr->policy != 0 ? attr->policy : usual);
     uint32_t to = policy_cold(policy != 0 ? policy : usual);
     uint64_t size = MIN(attr->reserved, UINT64_MAX / EC_BLOCKS_MAX / EC_K_MAX);
@@ -152,7 +150,8 @@ int fs_reserve_begin_policy(struct client *client,
             FEATURE_LEVEL_DORMANCY) {
         return rc;
     }
-    size = count_uncovered(client, &attr, policy);
+    size = fs_reserve_count_uncovered(&attr, policy,
+                                      policies_get_default(&client->policies));
     if (size == 0) {
         return 0;
     }
@@ -162,7 +161,7 @@ int fs_reserve_begin_policy(struct client *client,
     }
     rc = size > room ? await_room(client, policy, size, room) : 0;
     if (rc == 0) {
-        rc = claim(client, inode, policy, size);
+        rc = fs_reserve_claim(client, ino, policy, size);
         reservation->is_claimed = rc == 0;
     }
     return rc == -EAGAIN ? 0 : rc; /* the shard has too many claims */
@@ -173,6 +172,6 @@ void fs_reserve_end_policy(struct client *client,
                            const struct fs_reservation *reservation)
 {
     if (reservation->is_claimed && session_flush_all(client->session) == 0) {
-        (void)claim(client, inode, 0, 0);
+        (void)fs_reserve_claim(client, inode_number(inode), 0, 0);
     }
 }

@@ -33,3 +33,16 @@ MUST_CHECK int fs_reserve_begin_policy(struct client *client,
 void fs_reserve_end_policy(struct client *client,
                            struct inode *inode,
                            const struct fs_reservation *reservation);
+
+/* The bytes of the file's reservation that its present space does not cover
+ * under `policy`. `usual` is the default policy. Pure function. */
+uint64_t fs_reserve_count_uncovered(const Gabion__Attr *attr,
+                                    uint32_t policy,
+                                    uint32_t usual);
+
+/* Replace the session's claim for the file; a `size` of 0 ends it.
+ * Additional errors: -ENOSPC; -EAGAIN the shard has too many claims */
+int fs_reserve_claim(struct client *client,
+                     uint64_t ino,
+                     uint32_t policy,
+                     uint64_t size);

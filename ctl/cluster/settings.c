@@ -9,6 +9,7 @@
 #include "cli/output/json.h"
 #include "cluster/map/cluster_settings.h"
 #include "common/object/policy.h"
+#include "ctl/policy/cluster_policy.h"
 
 #define LINE_SIZE 256u
 
@@ -145,7 +146,8 @@ static int confirm(const Gabion__SetSetting *change,
 
 /* Change a setting and print it. The operands are "NAME VALUE" or
  * "NAME = VALUE", split into words in any way.
- * Errors, described in `msg`: -EINVAL; those of map_change_administer() */
+ * Errors, described in `msg`: -EINVAL, -ENOSPC; those of
+ * map_change_administer() */
 static int settings_set(const struct tree_call *call, struct errmsg *msg)
 {
     Gabion__SetSetting change = GABION__SET_SETTING__INIT;
@@ -154,6 +156,9 @@ static int settings_set(const struct tree_call *call, struct errmsg *msg)
 
     if (rc == 0) {
         rc = parse_line(line, &change, msg);
+    }
+    if (rc == 0 && change.setting == GABION__SETTING__SETTING_POLICY) {
+        rc = cluster_policy_check_default(call, (uint32_t)change.value, msg);
     }
     if (rc == 0) {
         rc = confirm(&change, tree_call_has(call, "yes"), msg);

@@ -6,6 +6,8 @@
 #include <sys/stat.h>
 
 #include "cli/admin/map_change.h"
+#include "cluster/calls/routes.h"
+#include "cluster/map/cluster_space.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/stored_coding.h"
 #include "common/array.h"
@@ -13,6 +15,8 @@
 #include "ctl/tree/policy_batch.h"
 #include "ctl/tree/trash.h"
 #include "proto/wire.h"
+
+#define CALL_MS 3000
 
 struct level {
     uint64_t *directories; /* owned */
@@ -73,7 +77,9 @@ static void report_refusal(void *context, uint64_t ino, int rc)
     struct walk *walk = context;
 
     (void)fprintf(stderr, "gabion: inode %" PRIu64 ": %s\n", ino_to_st_ino(ino),
-                  rc == -EPERM ? "it is under S3 object lock" : err_text(rc));
+                  rc == -EPERM    ? "it is under S3 object lock"
+                  : rc == -ENOSPC ? "no space for this policy: see gabion df"
+                                  : err_text(rc));
     walk->n_refused++;
 }
 
@@ -85,49 +91,40 @@ static uint32_t protect(uint32_t policy, uint32_t coding)
                : policy;
 }
 
-/* Another coding must not decrypt anything. `attr` is
- * NULL if the inode's attributes are not known yet. */
-static int choose_policy(struct walk *walk,
-                         uint64_t ino,
-                         const Gabion__Attr *attr,
-                         uint32_t *ret_policy)
+/* Another coding must not decrypt anything. */
+static uint32_t choose_policy(struct walk *walk, const Gabion__Attr *attr)
 {
     const struct tree_call *call = walk->call;
-    Gabion__Attr fetched;
-    int rc = 0;
 
-    *ret_policy = walk->policy;
-    if (!walk->only_protects && ((walk->policy & POLICY_ENCRYPTED) != 0 ||
-                                 tree_call_has(call, "decrypt"))) {
-        return 0;
+    if (walk->only_protects) {
+        return walk->spares_own ? attr->policy
+                                : protect(attr->policy, get_default(call));
     }
-    if (attr == NULL) {
-        rc = light_client_look_up(walk->batch.client, ino, wire_text(""),
-                                  &fetched);
-        attr = &fetched;
+    if ((attr->policy & POLICY_ENCRYPTED) == 0 ||
+        (walk->policy & POLICY_ENCRYPTED) != 0 ||
+        tree_call_has(call, "decrypt")) {
+        return walk->policy;
     }
-    if (rc == 0 && walk->only_protects) {
-        *ret_policy = walk->spares_own
-                          ? attr->policy
-                          : protect(attr->policy, get_default(call));
-    } else if (rc == 0 && (attr->policy & POLICY_ENCRYPTED) != 0) {
-        *ret_policy = policy_encrypt(walk->policy != 0 ? walk->policy
-                                                       : get_default(call));
-        walk->n_kept_encrypted++;
-    }
-    return rc;
+    walk->n_kept_encrypted++;
+    return policy_encrypt(walk->policy != 0 ? walk->policy : get_default(call));
 }
 
+/* `attr` is NULL if the inode's attributes are not known yet. */
 static int add_inode(struct walk *walk,
                      uint64_t ino,
                      uint32_t mode,
                      const Gabion__Attr *attr)
 {
-    uint32_t policy;
-    int rc = choose_policy(walk, ino, attr, &policy);
+    Gabion__Attr fetched;
 
-    if (rc != 0) {
-        return rc;
+    if (attr == NULL) {
+        int rc = light_client_look_up(walk->batch.client, ino, wire_text(""),
+                                      &fetched);
+
+        if (rc != 0) {
+            return rc;
+        }
+        attr = &fetched;
     }
     if (S_ISDIR(mode) && walk->is_recursive) {
         if (ARRAY_GROW(&walk->next.directories, walk->next.n) != 0) {
@@ -135,7 +132,7 @@ static int add_inode(struct walk *walk,
         }
         walk->next.directories[walk->next.n++] = ino;
     }
-    return policy_batch_add(&walk->batch, ino, policy);
+    return policy_batch_add(&walk->batch, ino, attr, choose_policy(walk, attr));
 }
 
 static int visit(void *walk, uint64_t directory, const Gabion__DirEntry *entry)
@@ -215,6 +212,71 @@ int cluster_policy_set(const struct tree_call *call,
     free(walk.next.directories);
     light_client_close(&light);
     return rc;
+}
+
+/* The disk space of the shard's reservations if `usual` is the default. */
+static int read_reserved(const struct tree_call *call,
+                         uint32_t shard,
+                         uint32_t usual,
+                         uint64_t *ret_size)
+{
+    Gabion__ReadAccountsReply *reply;
+    int rc = CALL_READ_ACCOUNTS(
+        to_leader(LEADER_CALL(call->rpc, call->map, .shard = shard,
+                              .timeout_ms = CALL_MS, .attempt_ms = CALL_MS)),
+        &reply, .k = policy_k(usual), .m = policy_m(usual));
+
+    if (rc == 0) {
+        *ret_size = reply->reserved;
+        gabion__read_accounts_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+/* A shard that is down must not prevent the change, so the sum ends there. */
+static uint64_t sum_growth(const struct tree_call *call, uint32_t policy)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < call->map->n_shards; i++) {
+        uint64_t before = 0;
+        uint64_t after = 0;
+
+        if (read_reserved(call, i, get_default(call), &before) != 0 ||
+            (before > 0 && read_reserved(call, i, policy, &after) != 0)) {
+            break;
+        }
+        sum += after > before ? after - before : 0;
+    }
+    return sum;
+}
+
+int cluster_policy_check_default(const struct tree_call *call,
+                                 uint32_t policy,
+                                 struct errmsg *msg)
+{
+    const struct objio_policy *usual = &call->map->policy;
+    const struct objio_policy coding = policy_to_objio(policy, usual);
+    struct cluster_space space = { 0 };
+    uint64_t available = UINT64_MAX;
+    uint64_t total;
+    uint64_t needed;
+
+    if (call->map->feature_level < FEATURE_LEVEL_DORMANCY ||
+        coding.m * usual->k <= usual->m * coding.k) {
+        return 0;
+    }
+    needed = sum_growth(call, policy) / (coding.k + coding.m) * coding.k;
+    if (needed > 0 && cluster_space_query(call->rpc, call->map, &space) == 0) {
+        cluster_space_sum(&space, &coding, &total, &available);
+    }
+    cluster_space_clear(&space);
+    if (needed > available) {
+        errmsg_set(msg, "no space for this policy, which also applies to "
+                        "preallocated ranges: see gabion df");
+        return -ENOSPC;
+    }
+    return 0;
 }
 
 int cluster_policy_default_to_mirror(struct rpc_client *rpc,

@@ -25,6 +25,12 @@ MUST_CHECK int cluster_policy_set(const struct tree_call *call,
                                   const struct tree_path *path,
                                   struct errmsg *msg);
 
+/* Call before `policy` becomes the default.
+ * Errors: -ENOSPC the reservations that follow the default would not fit */
+MUST_CHECK int cluster_policy_check_default(const struct tree_call *call,
+                                            uint32_t policy,
+                                            struct errmsg *msg);
+
 /* Make two copies the default policy, unless that has redundancy already.
  * Errors: those of map_change.h */
 MUST_CHECK int cluster_policy_default_to_mirror(struct rpc_client *rpc,

@@ -7,6 +7,7 @@
 #include "cli/admin/map_change.h"
 #include "cli/argument_values.h"
 #include "common/feature.h"
+#include "ctl/policy/cluster_policy.h"
 
 int nines_parse(const struct tree_call *call,
                 uint32_t *ret_nines,
@@ -61,6 +62,10 @@ int nines_apply(const struct tree_call *call,
                    "--nines needs all nodes to be upgraded: until then, "
                    "use it with --dry-run, and 'gabion config set policy'");
         return -EOPNOTSUPP;
+    }
+    rc = cluster_policy_check_default(call, choice->policy, msg);
+    if (rc != 0) {
+        return rc;
     }
     policy.setting = GABION__SETTING__SETTING_POLICY;
     policy.value = choice->policy;

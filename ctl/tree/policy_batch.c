@@ -4,6 +4,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
+#include "common/object/policy.h"
 #include "common/sorted.h"
 
 /* op_queue.failed */
@@ -20,6 +21,24 @@ static int report(void *context, const void *subject, int rc)
 
 DEFINE_ORDER(by_slot, struct policy_change, change, ino_slot(change->ino));
 
+static int set_policy(struct policy_batch *batch,
+                      struct op_queue *queue,
+                      const struct policy_change *change)
+{
+    const struct objio_policy *usual = &batch->client->map->policy;
+    const struct bulk_attr attr = { BULK_SET_POLICY, .policy = change->policy };
+    const Gabion__Attr file = { .ino = change->ino,
+                                .policy = change->former,
+                                .reserved = change->reserved };
+    int rc = bulk_grow_reservation(queue, &file, change->policy,
+                                   policy_pack(usual->k, usual->m));
+
+    if (rc == -ENOSPC || rc == -EPERM || rc == -ENOENT) {
+        return report(batch, change, rc);
+    }
+    return rc != 0 ? rc : bulk_set_attr(queue, change->ino, attr);
+}
+
 int policy_batch_flush(struct policy_batch *batch)
 {
     struct op_queue queue = { .failed = report, .context = batch };
@@ -34,13 +53,10 @@ int policy_batch_flush(struct policy_batch *batch)
         const struct policy_change *change = &batch->changes[i];
 
         queue.subject = change;
-        rc =
-            batch->tier != GABION__TIER__TIER_NONE
-                ? bulk_move_to_tier(&queue, change->ino, batch->tier,
-                                    clock_real_ns())
-                : bulk_set_attr(&queue, change->ino,
-                                (struct bulk_attr){ BULK_SET_POLICY,
-                                                    .policy = change->policy });
+        rc = batch->tier != GABION__TIER__TIER_NONE
+                 ? bulk_move_to_tier(&queue, change->ino, batch->tier,
+                                     clock_real_ns())
+                 : set_policy(batch, &queue, change);
     }
     batch->n = 0;
     return light_client_end(batch->client, &queue, rc,
@@ -49,8 +65,13 @@ int policy_batch_flush(struct policy_batch *batch)
                                 : "set the policy");
 }
 
-int policy_batch_add(struct policy_batch *batch, uint64_t ino, uint32_t policy)
+int policy_batch_add(struct policy_batch *batch,
+                     uint64_t ino,
+                     const Gabion__Attr *attr,
+                     uint32_t policy)
 {
-    batch->changes[batch->n++] = (struct policy_change){ ino, policy };
+    batch->changes[batch->n++] =
+        (struct policy_change){ ino, policy, attr != NULL ? attr->policy : 0,
+                                attr != NULL ? attr->reserved : 0 };
     return batch->n == POLICY_BATCH_MAX ? policy_batch_flush(batch) : 0;
 }

@@ -17,11 +17,15 @@ struct policy_batch {
     struct policy_change {
         uint64_t ino;
         uint32_t policy;
+        uint32_t former;   /* the present policy */
+        uint64_t reserved; /* as in Attr */
     } changes[POLICY_BATCH_MAX];
 };
 
-/* Add a change, and flush the batch if it is full. */
+/* Add a change, and flush the batch if it is full. `attr` has the inode's
+ * present attributes; a move to a tier needs none. */
 MUST_CHECK int policy_batch_add(struct policy_batch *batch,
                                 uint64_t ino,
+                                const Gabion__Attr *attr,
                                 uint32_t policy);
 MUST_CHECK int policy_batch_flush(struct policy_batch *batch);

@@ -142,7 +142,7 @@ static int request_move(struct survey *survey, uint64_t ino, uint32_t policy)
                                                       : "has failed");
         return -ENOSPC;
     }
-    return policy_batch_add(&survey->batch, ino, policy);
+    return policy_batch_add(&survey->batch, ino, NULL, policy);
 }
 
 static int add_file(struct survey *survey, uint64_t ino)

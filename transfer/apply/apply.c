@@ -82,6 +82,15 @@ void apply_count_data(struct apply *apply,
         goal->allocated;
 }
 
+uint32_t apply_keep_coding(const struct apply *apply,
+                           const Gabion__Attr *live,
+                           uint32_t wanted)
+{
+    return (wanted & POLICY_ENCRYPTED) != 0
+               ? fs_whole_encrypted_policy(apply->config->client, live->policy)
+               : live->policy;
+}
+
 static const char *problem_text(int rc)
 {
     if (rc == -EXDEV) {
@@ -92,18 +101,11 @@ static const char *problem_text(int rc)
                                           : err_text(rc);
 }
 
-int apply_failed(void *context, const void *subject, int rc)
+int apply_report(struct apply *apply, const void *subject, const char *why)
 {
-    struct apply *apply = context;
     FILE *file = apply->config->problems;
-    const char *why = problem_text(rc);
-    char *path;
+    char *path = tree_name_path(subject, apply->config->path);
 
-    if (rc != -EPERM && rc != -ENOENT && rc != -EEXIST && rc != -ENOTEMPTY &&
-        rc != -EXDEV && rc != -EUCLEAN && rc != -EIDRM && rc != -EBUSY) {
-        return rc;
-    }
-    path = tree_name_path(subject, apply->config->path);
     if (path == NULL) {
         return -ENOMEM;
     }
@@ -122,6 +124,15 @@ int apply_failed(void *context, const void *subject, int rc)
     (void)pthread_mutex_unlock(&apply->lock);
     free(path);
     return file != NULL ? 0 : -EPERM;
+}
+
+int apply_failed(void *context, const void *subject, int rc)
+{
+    if (rc != -EPERM && rc != -ENOENT && rc != -EEXIST && rc != -ENOTEMPTY &&
+        rc != -EXDEV && rc != -EUCLEAN && rc != -EIDRM && rc != -EBUSY) {
+        return rc;
+    }
+    return apply_report(context, subject, problem_text(rc));
 }
 
 /* ---------------------------------------------------------------- planning */

@@ -57,8 +57,19 @@ struct apply_step {
 /* The live inode for an inode of the goal. */
 uint64_t apply_target(const struct apply *apply, uint64_t ino);
 
+/* Report that the tree_name `subject` cannot be changed. Returns 0 if the run
+ * continues. */
+MUST_CHECK int apply_report(struct apply *apply,
+                            const void *subject,
+                            const char *why);
+
 /* An op_queue_failed_cb for a `struct apply`, whose subject is a tree_name. */
 MUST_CHECK int apply_failed(void *context, const void *subject, int rc);
+
+/* The policy of `live`, but encrypted if `wanted` is. */
+uint32_t apply_keep_coding(const struct apply *apply,
+                           const Gabion__Attr *live,
+                           uint32_t wanted);
 
 /* Whether the flags of chattr(1) forbid this run to change a live inode. */
 bool apply_is_protected(const struct apply *apply, const Gabion__Attr *live);

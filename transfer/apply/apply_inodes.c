@@ -151,6 +151,29 @@ static int update_protected(struct chunk *chunk,
                                            S_ISDIR(inode->type));
 }
 
+/* Without space for its reservation, a file keeps its coding. */
+static int set_policy(struct chunk *chunk,
+                      const Gabion__Attr *live,
+                      struct stream_inode wanted)
+{
+    struct op_queue *queue = chunk->queue;
+    uint32_t usual =
+        fs_whole_encrypted_policy(queue->client, 0) & ~POLICY_ENCRYPTED;
+    int rc = bulk_grow_reservation(queue, live, wanted.policy, usual);
+
+    if (rc == -ENOSPC) {
+        wanted.policy = apply_keep_coding(chunk->apply, live, wanted.policy);
+        rc = apply_report(chunk->apply, queue->subject,
+                          "no space for its policy, which also applies to its "
+                          "preallocated ranges");
+    } else if (rc != 0) {
+        return apply_failed(chunk->apply, queue->subject, rc);
+    }
+    return rc != 0 ? rc
+                   : properties_set_attr(queue, live->ino, &wanted,
+                                         BULK_SET_POLICY);
+}
+
 static int update(struct chunk *chunk,
                   size_t i,
                   const struct stream_inode *wanted)
@@ -184,8 +207,7 @@ static int update(struct chunk *chunk,
         chunk->steps[i].inode->is_amended = true;
     }
     if (wanted->policy != live->policy) {
-        rc = properties_set_attr(chunk->queue, target.ino, wanted,
-                                 BULK_SET_POLICY);
+        rc = set_policy(chunk, live, *wanted);
     }
     if (rc == 0 && S_ISREG(inode->type) && target.is_new) {
         rc =

@@ -49,6 +49,9 @@ static int add_ops(const struct reversal *work,
     int rc;
 
     wanted.policy = protections_merge_policy(&merge, wanted.policy);
+    if (live->reserved > 0) { /* PHASE_INODES finds space for what is left */
+        wanted.policy = apply_keep_coding(work->apply, live, wanted.policy);
+    }
     wanted.mode &= S_IRWXU;
     rc = properties_set_attr(queue, live->ino, &wanted,
                              FS_SET_SIZE | FS_SET_MODE | FS_SET_UID |

@@ -66,7 +66,8 @@ static int change_items(struct trash_view *view, uint32_t wanted, uid_t user)
         if (needs_change(item->entry->attr, policy, user)) {
             progress_show(&view->progress, i, view->n_items,
                           "changing the trash");
-            rc = policy_batch_add(&batch, item->entry->ino, policy);
+            rc = policy_batch_add(&batch, item->entry->ino, item->entry->attr,
+                                  policy);
         }
     }
     progress_clear(&view->progress);

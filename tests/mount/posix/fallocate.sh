@@ -15,6 +15,13 @@ is_refused() {
     ! fallocate "$@" 2>/dev/null
 }
 
+# reports_no_space ARGUMENT...: the command fails, and names the file that keeps its policy
+reports_no_space() {
+    local said
+    ! said=$(gabion "$@" 2>&1) || fail "gabion $* has succeeded"
+    [[ $said == *": no space for "*" policy"* ]] || fail "gabion $*: $said"
+}
+
 # has_available MIB: at least
 has_available() {
     [ "$(df --output=avail -B1M "$mnt" | tail -1)" -ge "$1" ]
@@ -48,11 +55,37 @@ fallocate -l 70M "$mnt/single"
 expect_error "No space left" fallocate -l 30M "$mnt/file"
 expect_error "no space for this policy" gabion policy "$mnt/single" copies:3
 [[ $(gabion policy "$mnt/single") == *copies:1* ]] || fail "a refused policy is set"
+reports_no_space policy /single copies:3
 truncate -s 0 "$mnt/single"
 fallocate -l 10M "$mnt/single"
 gabion policy "$mnt/single" copies:3
 truncate -s 0 "$mnt/single"
 wait_until 90 has_available 40 || fail "a truncation frees nothing: $(gabion df)"
+
+echo "a new default or a rollback enlarges a reservation only if it fits"
+mkdir "$mnt/dir"
+truncate -s 60M "$mnt/dir/image"
+setfattr -n gabion.policy -v copies:3 "$mnt/dir/image"
+gabion snapshot create /dir strong >/dev/null
+setfattr -n gabion.policy -v copies:1 "$mnt/dir/image"
+fallocate -l 60M "$mnt/dir/image"
+sync "$mnt"
+reports_no_space snapshot rollback /dir@strong
+has_available 10 || fail "the rollback has taken the space: $(gabion df)"
+fallocate --punch-hole -o 5M -l 55M "$mnt/dir/image"
+sync "$mnt"
+gabion snapshot rollback /dir@strong >/dev/null
+[[ $(gabion policy "$mnt/dir/image") == *copies:3* ]] || fail "the rollback has not set the policy"
+rm "$mnt/dir/image"
+gabion config set policy ec:2+1 >/dev/null
+wait_until 90 fallocate -l 60M "$mnt/file" || fail "60 MiB do not fit with half as much parity"
+sync "$mnt"
+expect_error "no space for this policy" gabion config set policy copies:3
+truncate -s 5M "$mnt/file"
+sync "$mnt"
+wait_until 90 gabion config set policy copies:3 >/dev/null || fail "5 MiB do not fit three times"
+truncate -s 0 "$mnt/file"
+wait_until 90 has_available 40 || fail "the space does not return: $(gabion df)"
 
 echo "another mount fills the cluster, but not the granted ranges"
 mkdir "$work/m2"
