@@ -30,6 +30,9 @@ int cluster_room_query(struct rpc_client *rpc,
     struct cluster_room room = { 0 };
     int rc = cluster_space_query_within(rpc, map, QUERY_MS, &space);
 
+    for (size_t i = 0; i < space.n; i++) {
+        room.n_silent += !space.nodes[i].is_known;
+    }
     if (rc == 0 && policy->disk_class != DISK_CLASS_ANY) {
         cluster_space_keep_class(&space, map, policy->disk_class);
     }

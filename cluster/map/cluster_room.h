@@ -8,13 +8,14 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
-/* All are bytes of file data, without parity. */
+/* Sizes are bytes of file data, without parity. */
 struct cluster_room {
     uint64_t total;
     uint64_t available;
     /* The size at which a new object should end. Emptying an object needs room
      * for its live bytes, so a small cluster has smaller objects. */
     uint64_t object_size;
+    uint32_t n_silent; /* nodes of any class that have not replied */
 };
 
 /* Query the nodes, for half a second at most. Only the code and the class of

@@ -88,6 +88,7 @@ struct cleaner {
     uint64_t live_max;   /* since the last failure, larger objects are left */
     int64_t failed_ms;   /* the time of that failure */
     int64_t back_off_ms; /* the pause after it; 0: a success has followed */
+    uint32_t n_silent;   /* the nodes whose absence may explain failures */
 
     /* Guarded by job.lock. While `is_cleaning`, all requests get this reply. */
     Gabion__MakeRoomReply outlook;
@@ -304,6 +305,16 @@ static void survey(struct cleaner *cleaner, int64_t pause_factor)
     }
 }
 
+static void forget_failures(struct cleaner *cleaner)
+{
+    for (size_t i = 0; i < cleaner->victims.n; i++) {
+        cleaner->victims.items[i].skip_until_ms = 0;
+    }
+    cleaner->surveyed_applied = 0; /* the skipped ones have lost their worth */
+    cleaner->back_off_ms = 0;
+    cleaner->n_silent = 0;
+}
+
 static const struct cluster_room *room_of(struct cleaner *cleaner,
                                           uint32_t disk_class)
 {
@@ -322,6 +333,9 @@ static const struct cluster_room *room_of(struct cleaner *cleaner,
         known->until_ms =
             now_ms + (is_short ? LOOK_MS : ROOM_MS) *
                          (int64_t)(1 + cleaner->map->n_nodes / ROOM_NODES);
+        if (rc == 0 && known->room.n_silent < cleaner->n_silent) {
+            forget_failures(cleaner);
+        }
     }
     return &known->room;
 }
@@ -330,6 +344,19 @@ static const struct cluster_room *room_for(struct cleaner *cleaner,
                                            const struct victim *victim)
 {
     return room_of(cleaner, object_id_class(&victim->object.id));
+}
+
+/* After a failure, note the nodes whose return justifies another attempt. */
+static void note_silent(struct cleaner *cleaner, const struct victim *victim)
+{
+    uint32_t disk_class = object_id_class(&victim->object.id);
+
+    cleaner->n_silent =
+        MAX(cleaner->n_silent, cleaner->rooms[disk_class].room.n_silent);
+    if (cleaner->n_silent == 0) {
+        cleaner->rooms[disk_class].until_ms = 0;
+        cleaner->n_silent = room_of(cleaner, disk_class)->n_silent;
+    }
 }
 
 static bool is_worthwhile(struct cleaner *cleaner, const struct victim *victim)
@@ -433,6 +460,9 @@ static uint64_t empty_chosen(struct cleaner *cleaner,
         back_off(cleaner, rc,
                  rc == -ENOSPC ? chosen[n_emptied]->object.live / 2 : 0);
     }
+    if (rc != 0) {
+        note_silent(cleaner, chosen[n_emptied]);
+    }
     garbage_collect(cleaner->freeing.garbage);
     return freed;
 }
@@ -513,17 +543,19 @@ static struct need answer(struct cleaner *cleaner)
         cleaner->requested_class = disk_class;
         cleaner->steered_until_ms = clock_mono_ms() + STEERED_MS;
         /* The writer would give up, but a copy may have taken the room only
-         * for a moment. */
+         * for a moment, or a node may have returned. */
         if (reply.worth == 0 && reply.working_size > 0 && i == 0) {
             memset(cleaner->rooms, 0, sizeof cleaner->rooms);
+            (void)room_of(cleaner, disk_class);
             reply = describe(cleaner, disk_class);
         }
         if (reply.worth > 0 && request->wanted > need.wanted) {
             need = (struct need){ disk_class, request->wanted };
         }
         reply.has_garbage =
-            has_garbage || (cleaner->back_off_ms <= BACK_OFF_MS_BRIEF &&
-                            live_limit(cleaner, true) != UINT64_MAX);
+            has_garbage || (cleaner->n_silent > 0 && reply.working_size > 0) ||
+            (cleaner->back_off_ms <= BACK_OFF_MS_BRIEF &&
+             live_limit(cleaner, true) != UINT64_MAX);
         reply.is_cleaning = need.wanted > 0;
         (void)pthread_mutex_lock(&cleaner->job.lock);
         cleaner->outlook = reply;
