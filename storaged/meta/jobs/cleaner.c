@@ -11,6 +11,7 @@
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 #include "proto/reclaim.pb-c.h"
+#include "storaged/meta/jobs/foreign_use.h"
 #include "storaged/meta/jobs/sparse_objects.h"
 #include "storaged/meta/jobs/victims.h"
 #include "storaged/meta/query/meta_read_hold.h"
@@ -81,6 +82,8 @@ struct cleaner {
     int64_t surveyed_ms;       /* the end of the last survey */
     int64_t survey_ms;         /* its duration */
     uint64_t surveyed_applied; /* shard_applied() at its start */
+    bool has_shared;           /* victims, which other shards may leave */
+    struct object_id cursor;   /* for foreign_use_update() */
     struct known_room rooms[DISK_CLASSES];
     uint32_t requested_class; /* of the last MakeRoomRequest */
     int64_t steered_until_ms;
@@ -285,9 +288,12 @@ static void survey(struct cleaner *cleaner, int64_t pause_factor)
 {
     uint64_t applied = shard_applied(cleaner->job.shard);
     int64_t start_ms = clock_mono_ms();
+    bool is_foreign_due = cleaner->has_shared &&
+                          (pause_factor == SURVEY_PAUSE_FACTOR_URGENT ||
+                           start_ms >= cleaner->surveyed_ms + QUIET_MS_MAX);
     int rc;
 
-    if (applied == cleaner->surveyed_applied) {
+    if (applied == cleaner->surveyed_applied && !is_foreign_due) {
         cleaner->current_ms = start_ms;
         return;
     }
@@ -297,6 +303,15 @@ static void survey(struct cleaner *cleaner, int64_t pause_factor)
     cleaner->current_ms = start_ms;
     rc = SHARD_QUERY(cleaner->job.shard, victims_survey, &cleaner->victims,
                      start_ms);
+    cleaner->has_shared = false;
+    for (size_t i = 0; i < cleaner->victims.n; i++) {
+        cleaner->has_shared |= cleaner->victims.items[i].object.is_shared;
+    }
+    if (cleaner->has_shared) {
+        foreign_use_update(&cleaner->job, cleaner->map, &cleaner->victims,
+                           &cleaner->cursor);
+        victims_rank(&cleaner->victims, start_ms);
+    }
     cleaner->surveyed_ms = clock_mono_ms();
     cleaner->survey_ms = cleaner->surveyed_ms - start_ms;
     cleaner->surveyed_applied = rc == 0 ? applied : 0;
@@ -362,7 +377,7 @@ static void note_silent(struct cleaner *cleaner, const struct victim *victim)
 static bool is_worthwhile(struct cleaner *cleaner, const struct victim *victim)
 {
     const struct meta_worn *object = &victim->object;
-    uint64_t dead = object->size - object->live;
+    uint64_t dead = victim_gain(victim);
     const struct cluster_room *room;
 
     if (dead * REST_PART < object->size) {
@@ -400,7 +415,8 @@ static bool suits(struct cleaner *cleaner,
                   const struct victim *victim,
                   const struct need *need)
 {
-    return clock_mono_ms() >= victim->skip_until_ms &&
+    return victim_gain(victim) > 0 &&
+           clock_mono_ms() >= victim->skip_until_ms &&
            victim->object.live <= live_limit(cleaner, need->wanted > 0) &&
            is_in_class(victim, need->disk_class) &&
            (need->wanted > 0 || is_worthwhile(cleaner, victim)) &&
@@ -443,14 +459,23 @@ static uint64_t empty_chosen(struct cleaner *cleaner,
 
     for (size_t i = 0; i < n; i++) {
         ids[i] = chosen[i]->object.id;
+        cleaner->mover.is_joint |= chosen[i]->object.is_shared;
     }
     set_cleaning(cleaner, true);
     rc = empty(cleaner, ids, n, &n_emptied);
+    if (cleaner->mover.is_joint && n_emptied > 0) {
+        freeing_hand_over(&cleaner->freeing);
+    }
+    cleaner->mover.is_joint = false;
     for (size_t i = 0; i < n_emptied; i++) {
-        uint64_t dead = chosen[i]->object.size - chosen[i]->object.live;
+        uint64_t dead = victim_gain(chosen[i]);
+        struct known_room *known = &cleaner->rooms[object_id_class(&ids[i])];
 
-        freed += dead;
-        cleaner->rooms[object_id_class(&ids[i])].room.available += dead;
+        /* The owner of a shared object frees it later, so writers steer again.
+         */
+        freed += chosen[i]->object.is_shared ? OBJECT_SIZE_MAX : dead;
+        known->room.available += dead;
+        known->until_ms = chosen[i]->object.is_shared ? 0 : known->until_ms;
         chosen[i]->skip_until_ms = clock_mono_ms() + QUIET_MS_MAX;
     }
     assert((rc == 0) == (n_emptied == n));
@@ -498,9 +523,11 @@ static Gabion__MakeRoomReply describe(struct cleaner *cleaner,
     for (size_t i = 0; i < n; i++) {
         const struct victim *victim = &cleaner->victims.items[i];
 
-        if (is_in_class(victim, disk_class)) {
+        if (is_in_class(victim, disk_class) && victim_gain(victim) > 0) {
             reply.working_size = MAX(reply.working_size, victim->object.live);
         }
+        reply.has_garbage |= is_in_class(victim, disk_class) &&
+                             victim->foreign == VICTIM_UNKNOWN;
         if (reply.worth == 0 && suits(cleaner, victim, &need)) {
             reply.worth = MAX(victim->worth, 1);
         }
@@ -552,7 +579,7 @@ static struct need answer(struct cleaner *cleaner)
         if (reply.worth > 0 && request->wanted > need.wanted) {
             need = (struct need){ disk_class, request->wanted };
         }
-        reply.has_garbage =
+        reply.has_garbage |=
             has_garbage || (cleaner->n_silent > 0 && reply.working_size > 0) ||
             (cleaner->back_off_ms <= BACK_OFF_MS_BRIEF &&
              live_limit(cleaner, true) != UINT64_MAX);

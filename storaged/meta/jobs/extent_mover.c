@@ -244,6 +244,7 @@ int extent_mover_copy(const struct extent_mover *mover,
         .map = map,
         .set = set,
         .empties = empties,
+        .is_joint = mover->is_joint,
         .needs_all =
             (is_pack(&set->ranges) || mover->can_wait) && !mover->is_awaited,
     };

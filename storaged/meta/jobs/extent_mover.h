@@ -23,6 +23,7 @@ struct extent_mover {
     pthread_mutex_t *family_lock;  /* borrowed: for shared_move.h */
     bool is_awaited;               /* a client waits for each move */
     bool can_wait;                 /* see struct object_copy */
+    bool is_joint;                 /* see struct move_admission */
     bool (*is_stopping)(void *context);
     void *context; /* borrowed, for is_stopping */
 };

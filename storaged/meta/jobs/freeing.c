@@ -85,6 +85,11 @@ static bool has_released(struct shard_job *reservations)
     return size < published;
 }
 
+void freeing_hand_over(struct freeing *freeing)
+{
+    freeing->until_ms = clock_mono_ms() + HAND_OVER_MS;
+}
+
 /* The stages are examined in their order, so that data which moves on meanwhile
  * is not missed. */
 bool freeing_urge(struct freeing *freeing)
@@ -96,7 +101,7 @@ bool freeing_urge(struct freeing *freeing)
         reaper_urge(freeing->reaper);
     }
     if (is_reaping || has_released(freeing->reservations)) {
-        freeing->until_ms = clock_mono_ms() + HAND_OVER_MS;
+        freeing_hand_over(freeing);
     }
     return garbage_urge(freeing->garbage) || is_expiring ||
            clock_mono_ms() < freeing->until_ms;

@@ -19,5 +19,8 @@ struct freeing {
     int64_t until_ms;               /* private; zero it */
 };
 
+/* Note that space is about to be freed by way of another shard. */
+void freeing_hand_over(struct freeing *freeing);
+
 /* Returns whether the writer should wait. Reads the database. */
 bool freeing_urge(struct freeing *freeing);

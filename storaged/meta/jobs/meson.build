@@ -6,6 +6,7 @@ storaged_sources += files(
   'dormancy.c',
   'dormant_orphans.c',
   'extent_mover.c',
+  'foreign_use.c',
   'freeing.c',
   'garbage.c',
   'garbage_gather.c',

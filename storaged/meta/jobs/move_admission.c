@@ -118,10 +118,10 @@ static void compute_effect(struct move_admission *admission)
         }
     }
     /* The factors keep rounding errors from deciding a tie. */
-    admission->effect = freed > cost * 1.0001 && !is_kept ? MOVE_FREES
-                        : freed_later >= cost * 0.9999 && admission->recodes
-                            ? MOVE_IS_EVEN
-                            : MOVE_COSTS;
+    admission->effect =
+        (freed > cost * 1.0001 || admission->is_joint) && !is_kept ? MOVE_FREES
+        : freed_later >= cost * 0.9999 && admission->recodes ? MOVE_IS_EVEN
+                                                             : MOVE_COSTS;
     if (admission->effect != MOVE_FREES) {
         admission->left = set->ranges.bytes;
     }

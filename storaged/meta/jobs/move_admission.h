@@ -37,6 +37,7 @@ struct move_admission {
     const struct move_set *set;
     struct object_id id; /* of the copy */
     bool empties;        /* the rest of the sources moves next */
+    bool is_joint;       /* so do other shards' parts, with a net gain */
     bool is_stored;      /* the copy exists already, and needs no space */
     bool needs_all;      /* the move can wait until every block has a node */
 

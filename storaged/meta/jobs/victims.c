@@ -33,14 +33,23 @@ void victims_close(struct victims *victims)
     *victims = (struct victims){ 0 };
 }
 
+uint64_t victim_gain(const struct victim *victim)
+{
+    uint64_t used = victim->object.live + victim->foreign;
+
+    return meta_is_worn(victim->object.size, used) ? victim->object.size - used
+                                                   : 0;
+}
+
 static uint32_t worth_of(const struct victim *victim, int64_t now_ms)
 {
     const struct meta_worn *object = &victim->object;
     int64_t age_ms = MIN(now_ms - victim->changed_ms, AGE_MS_MAX);
+    uint64_t gain = victim_gain(victim);
     uint64_t worth;
 
     assert(object->live > 0 && object->live < object->size);
-    worth = (object->size - object->live) * WORTH_OF_HALF / object->live;
+    worth = gain * WORTH_OF_HALF / (object->size - gain);
     worth += worth * (uint64_t)(AGE_BONUS * age_ms) / AGE_MS_MAX;
     return now_ms < victim->skip_until_ms ? 0
                                           : (uint32_t)MIN(worth, UINT32_MAX);
@@ -52,6 +61,14 @@ static void keep_best(struct victims *victims)
     victims->n = MIN(victims->n, VICTIMS_MAX);
 }
 
+void victims_rank(struct victims *victims, int64_t now_ms)
+{
+    for (size_t i = 0; i < victims->n; i++) {
+        victims->items[i].worth = worth_of(&victims->items[i], now_ms);
+    }
+    keep_best(victims);
+}
+
 static int add(void *context, const struct meta_worn *object)
 {
     struct survey *survey = context;
@@ -61,6 +78,11 @@ static int add(void *context, const struct meta_worn *object)
     struct victim victim = { .object = *object, .changed_ms = survey->now_ms };
     int rc;
 
+    if (object->is_shared) {
+        victim.foreign = known != NULL && known->object.is_shared
+                             ? known->foreign
+                             : VICTIM_UNKNOWN;
+    }
     if (known != NULL) {
         victim.skip_until_ms = known->skip_until_ms;
     }

@@ -15,11 +15,14 @@
 
 #define VICTIMS_MAX 4096u
 
+#define VICTIM_UNKNOWN UINT32_MAX /* more than any object has */
+
 struct victim {
     struct meta_worn object;
+    uint64_t foreign;      /* bytes that other shards use (foreign_use.h) */
     int64_t changed_ms;    /* when a survey first saw its live bytes */
     int64_t skip_until_ms; /* the caller sets it after a failure */
-    uint32_t worth;        /* positive, unless it is skipped */
+    uint32_t worth;        /* 0 if it is skipped, or has no gain */
 };
 
 /* A zeroed struct is an empty set. */
@@ -30,6 +33,12 @@ struct victims {
 };
 
 void victims_close(struct victims *victims);
+
+/* The bytes that are freed once all shards have left it; 0: too few. */
+uint64_t victim_gain(const struct victim *victim);
+
+/* Restore the order after `foreign` has changed. */
+void victims_rank(struct victims *victims, int64_t now_ms);
 
 /* Replace the items. After an error there are none.
  * Errors: -ENOMEM; those of meta_read_worn() */

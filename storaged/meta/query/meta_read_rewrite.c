@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/db/meta_object.h"
@@ -26,27 +27,72 @@ int meta_read_sparse(struct meta_reader *reader,
     return rc;
 }
 
+bool meta_is_worn(uint64_t size, uint64_t live)
+{
+    return live > 0 && live + MAX(size / 64, 4096) <= size;
+}
+
+/* Replace `live` by the number of bytes that have an extent. */
+static int count_distinct(struct meta_reader *reader, struct meta_worn *object)
+{
+    sqlite3_stmt *rows = NULL;
+    uint64_t end = 0;
+    int rc = meta_sql_query(
+        &reader->sql,
+        "SELECT object_offset, length FROM extent"
+        " WHERE session = ?1 AND serial = ?2 AND session <> 0"
+        " UNION ALL SELECT object_offset, length FROM old_extent"
+        " WHERE session = ?1 AND serial = ?2 AND session <> 0 ORDER BY 1",
+        SQL_VALUES(object->id.session, object->id.serial), &rows);
+
+    object->live = 0;
+    SQL_FOR_ROWS (rows, &rc) {
+        uint64_t start = MAX(end, meta_sql_u64(rows, 0));
+
+        end = MAX(end, meta_sql_u64(rows, 0) + meta_sql_u64(rows, 1));
+        object->live += end - start;
+    }
+    return rc;
+}
+
 int meta_read_worn(struct meta_reader *reader,
                    int (*visit)(void *context, const struct meta_worn *object),
                    void *context)
 {
+    /* A loan and a whole clone each add the size of the object. */
     static const char worn[] =
-        "SELECT session, serial, size, live FROM object WHERE live > 0"
-        " AND size - live >= max(size / 64, 4096)";
+        "SELECT session, serial, size, live, iif(live > size, (SELECT count(*)"
+        " FROM loan WHERE session = o.session AND serial = o.serial), 0)"
+        " FROM object o WHERE live % size <> 0";
+    bool can_share =
+        meta_db_feature_level(reader->db) >= FEATURE_LEVEL_DORMANCY;
     struct meta_holds holds;
     sqlite3_stmt *rows = NULL;
     int rc = meta_read_holds(reader, &holds);
 
     if (rc == 0) {
-        rc = meta_sql_query(&reader->sql, worn, NULL, 0, &rows);
+        rc = meta_sql_query(&reader->sql,
+                            can_share ? worn
+                                      : "SELECT session, serial, size, live, 0"
+                                        " FROM object WHERE live < size",
+                            NULL, 0, &rows);
     }
     SQL_FOR_ROWS (rows, &rc) {
-        const struct meta_worn object = { meta_sql_object(rows, 0),
-                                          meta_sql_u64(rows, 2),
-                                          meta_sql_u64(rows, 3) };
-        bool is_needed = object_id_shard(&object.id) != reader->db->id.shard;
+        struct meta_worn object = { .id = meta_sql_object(rows, 0),
+                                    .size = meta_sql_u64(rows, 2),
+                                    .live = meta_sql_u64(rows, 3) };
+        uint64_t lent = meta_sql_u64(rows, 4) * object.size;
+        bool is_needed;
 
-        if (!is_needed && holds.left_ms_max > 0) {
+        object.live -= MIN(object.live, lent);
+        object.is_shared =
+            lent > 0 || object_id_shard(&object.id) != reader->db->id.shard;
+        if (object.live > object.size) {
+            rc = count_distinct(reader, &object);
+        }
+        is_needed = !meta_is_worn(object.size, object.live) ||
+                    (object.is_shared && !can_share);
+        if (rc == 0 && !is_needed && holds.left_ms_max > 0) {
             rc = meta_read_any_covered(reader, &object.id, 1, &is_needed);
         }
         if (rc == 0 && !is_needed) {

@@ -36,16 +36,19 @@ MUST_CHECK int meta_read_sparse(struct meta_reader *reader,
                                 struct object_id *ret_ids,
                                 size_t *ret_n);
 
-/* A *worn* object is live, but at least a 64th and 4 KiB of it are dead. */
+/* The shard uses part of a *worn* object, and at least a 64th and 4 KiB of it
+ * not. */
 struct meta_worn {
     struct object_id id;
     uint64_t size;
-    uint64_t live;
+    uint64_t live;  /* without loans; clones count once if they exceed `size` */
+    bool is_shared; /* it is lent or borrowed */
 };
 
-/* Pass each worn object to `visit`, and stop at its first error. Left out are
- * those whose emptying may free nothing: the borrowed ones, and those that a
- * backup holds. This reads all objects of the shard. */
+bool meta_is_worn(uint64_t size, uint64_t live);
+
+/* Pass each worn object to `visit`, and stop at its first error. Those that a
+ * backup holds are left out. This reads all objects of the shard. */
 MUST_CHECK int meta_read_worn(struct meta_reader *reader,
                               int (*visit)(void *context,
                                            const struct meta_worn *object),

@@ -112,6 +112,32 @@ START_TEST(victims_are_ranked_by_dead_share_and_age)
 }
 END_TEST
 
+START_TEST(loans_and_clones_hide_no_dead_bytes)
+{
+    struct victims victims = { 0 };
+
+    add_objects(2);
+    set_live(1, 1600000);
+    set_live(2, 1400000);
+    ck_assert_int_eq(
+        meta_sql_exec(
+            &f.db->writer,
+            "INSERT INTO loan (session, serial, borrower, number)"
+            " VALUES (1, 1, 1, 1); INSERT INTO extent"
+            " (ino, offset, length, session, serial, object_offset)"
+            " VALUES (8, 0, 700000, 1, 2, 0), (9, 0, 700000, 1, 2, 0)"),
+        0);
+    ck_assert_int_eq(victims_survey(f.reader, &victims, 1), 0);
+    ck_assert_uint_eq(victims.n, 2);
+    ck_assert_uint_eq(victim_gain(&victims.items[0]), 300000);
+    ck_assert_uint_eq(victim_gain(&victims.items[1]), 0);
+    victims.items[1].foreign = 50000;
+    victims_rank(&victims, 1);
+    ck_assert_uint_eq(victim_gain(&victims.items[0]), 350000);
+    victims_close(&victims);
+}
+END_TEST
+
 START_TEST(skipped_victims_hide_no_others)
 {
     struct victims victims = { 0 };
@@ -141,6 +167,7 @@ int main(void)
                         0, 2);
     tcase_add_test(tcase, objects_wait_when_they_are_new_and_after_a_failure);
     tcase_add_test(tcase, victims_are_ranked_by_dead_share_and_age);
+    tcase_add_test(tcase, loans_and_clones_hide_no_dead_bytes);
     tcase_add_test(tcase, skipped_victims_hide_no_others);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
