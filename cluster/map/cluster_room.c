@@ -8,8 +8,9 @@
 #define QUERY_MS 500
 
 /* An object takes at most this part of the capacity, in whole steps of the
- * largest stripe, or else of an ordinary one. */
-#define OBJECT_PART 128u
+ * largest stripe, or else of an ordinary one. Its copy then fits into the part
+ * of the reserve that is for compaction, even on full nodes. */
+#define OBJECT_PART 512u
 #define LARGE_STEP  (UINT64_C(4) << 20)
 #define SMALL_STEP  (UINT64_C(1) << 20)
 

@@ -120,6 +120,41 @@ static void set_cleaning(struct cleaner *cleaner, bool is_cleaning)
     cleaner->outlook.is_cleaning = is_cleaning;
 }
 
+static void forget_failures(struct cleaner *cleaner)
+{
+    for (size_t i = 0; i < cleaner->victims.n; i++) {
+        cleaner->victims.items[i].skip_until_ms = 0;
+    }
+    cleaner->surveyed_applied = 0; /* the skipped ones have lost their worth */
+    cleaner->back_off_ms = 0;
+    cleaner->n_silent = 0;
+}
+
+static const struct cluster_room *room_of(struct cleaner *cleaner,
+                                          uint32_t disk_class)
+{
+    struct objio_policy policy = cleaner->map->policy;
+    int64_t now_ms = clock_mono_ms();
+    struct known_room *known;
+
+    policy.disk_class = (uint8_t)disk_class;
+    known = &cleaner->rooms[policy.disk_class];
+    if (now_ms >= known->until_ms) {
+        int rc = cluster_room_query(cleaner->job.host->rpc, cleaner->map,
+                                    &policy, &known->room);
+        bool is_short =
+            rc == 0 && known->room.available < known->room.total / FREE_FACTOR;
+
+        known->until_ms =
+            now_ms + (is_short ? LOOK_MS : ROOM_MS) *
+                         (int64_t)(1 + cleaner->map->n_nodes / ROOM_NODES);
+        if (rc == 0 && known->room.n_silent < cleaner->n_silent) {
+            forget_failures(cleaner);
+        }
+    }
+    return &known->room;
+}
+
 /* ----------------------------------------------------------------- emptying */
 
 /* Carry out the plan. Its old extents come last and get an object of their own,
@@ -171,6 +206,12 @@ static int empty_first(struct cleaner *cleaner,
         }
         if (rc != 0 || plan->n == 0) {
             break;
+        }
+        if (*ret_n > 1 &&
+            plan->bytes >
+                room_of(cleaner, plan->policy.disk_class)->object_size) {
+            n = *ret_n / 2;
+            continue;
         }
         if (first.length > 0 && plan->pieces[0].live >= first.live) {
             return -EAGAIN; /* the shard has declined the last move */
@@ -318,41 +359,6 @@ static void survey(struct cleaner *cleaner, int64_t pause_factor)
     if (rc != 0) {
         back_off(cleaner, rc, 0);
     }
-}
-
-static void forget_failures(struct cleaner *cleaner)
-{
-    for (size_t i = 0; i < cleaner->victims.n; i++) {
-        cleaner->victims.items[i].skip_until_ms = 0;
-    }
-    cleaner->surveyed_applied = 0; /* the skipped ones have lost their worth */
-    cleaner->back_off_ms = 0;
-    cleaner->n_silent = 0;
-}
-
-static const struct cluster_room *room_of(struct cleaner *cleaner,
-                                          uint32_t disk_class)
-{
-    struct objio_policy policy = cleaner->map->policy;
-    int64_t now_ms = clock_mono_ms();
-    struct known_room *known;
-
-    policy.disk_class = (uint8_t)disk_class;
-    known = &cleaner->rooms[policy.disk_class];
-    if (now_ms >= known->until_ms) {
-        int rc = cluster_room_query(cleaner->job.host->rpc, cleaner->map,
-                                    &policy, &known->room);
-        bool is_short =
-            rc == 0 && known->room.available < known->room.total / FREE_FACTOR;
-
-        known->until_ms =
-            now_ms + (is_short ? LOOK_MS : ROOM_MS) *
-                         (int64_t)(1 + cleaner->map->n_nodes / ROOM_NODES);
-        if (rc == 0 && known->room.n_silent < cleaner->n_silent) {
-            forget_failures(cleaner);
-        }
-    }
-    return &known->room;
 }
 
 static const struct cluster_room *room_for(struct cleaner *cleaner,
