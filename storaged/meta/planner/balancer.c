@@ -34,6 +34,10 @@
  * eight times the usual size. A move that has begun cannot be cancelled. */
 #define INODE_ROOM 2048u
 
+/* The cleaner leaves objects alone while their files move, so no move begins
+ * unless this part of the space for blocks is free. */
+#define FREE_PART 10u
+
 /* ---------------------------------------------------------------- sampling */
 
 static bool is_enabled(const struct cluster_map *map)
@@ -225,7 +229,9 @@ static bool is_fit(struct planner *planner,
              call_node_stats(
                  TO_NODE(planner->job.host->rpc, map->id, node, CALL_MS),
                  &NODE_STATS_REQUEST(), &reply) == 0 &&
-             reply->metadata_available / INODE_ROOM >= n_inodes;
+             reply->metadata_available / INODE_ROOM >= n_inodes &&
+             reply->available >=
+                 (reply->available + reply->block_bytes) / FREE_PART;
         gabion__node_stats_reply__free_unpacked(reply, NULL);
     }
     return is;
