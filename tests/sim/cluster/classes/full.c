@@ -282,6 +282,9 @@ static void form_cluster(void)
     uint64_t capacity = CAPACITY / k;
     struct layout layout = { has_tiers ? 2 : 1, k, 0, capacity / 100 };
 
+    /* A writer waits for a move of slots, but not for one of two rows a turn.
+     */
+    choice_preset("limit.moved_rows.shrinks", 0);
     choice_preset("shape.m", m);
     choice_preset("shape.k", n - m);
     cluster_form_plain(n, capacity);
