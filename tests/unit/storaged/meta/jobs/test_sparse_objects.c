@@ -2,6 +2,7 @@
  * object is emptied here, as if all were unreadable. */
 #include <check.h>
 
+#include "common/feature.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/jobs/sparse_objects.h"
 #include "storaged/meta/jobs/victims.h"
@@ -117,6 +118,7 @@ START_TEST(loans_and_clones_hide_no_dead_bytes)
     struct victims victims = { 0 };
 
     add_objects(2);
+    meta_fixture_migrate(&f, FEATURE_LEVEL_DORMANCY);
     set_live(1, 1600000);
     set_live(2, 1400000);
     ck_assert_int_eq(
