@@ -453,6 +453,11 @@ static char *is_empty(const struct accounts *accounts)
     size_t n_blocks = census->copies.n;
 
     sim_census_free(census);
+    /* Interrupted copies leave orphans. With small blocks, those can raise the
+     * alarm (failures.md, "The mass-deletion alarm"). */
+    if (n_blocks > 0 && events_nodes(EVENT_NODE_DOWN, 0, now_ns()) != 0) {
+        (void)gabion_run(SETTLE_NS, "scrub --allow-deletion");
+    }
     return lines[TOTAL] == lines[METADATA] + lines[DEAD] &&
                    lines[PREALLOCATED] == 0 && n_blocks == 0
                ? NULL
