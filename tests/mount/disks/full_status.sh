@@ -67,7 +67,7 @@ gabion config set strict_policy yes >/dev/null
 remount
 await_status "code == 2 and s['writes'] == {'data': 'fail', 'metadata': 'ok', 'full_nodes': 2}"
 [[ $(gabion status) == "at risk: writes fail for lack of space, 2 nodes full"* ]] || fail "$(gabion status)"
-[[ $(gabion status) == *"stored: delete snapshots ("* ]] || fail "wrong advice: $(gabion status)"
+[[ $(gabion status) == *"stored: remove what other programs keep"*"), delete snapshots ("* ]] || fail "wrong advice: $(gabion status)"
 python3 "$helpers/metrics.py" $((port + 10005)) | grep 'gabion_space_full 1' || fail "no metric for blocks"
 ! write two || fail "a write succeeds"
 expect_error "the cluster is full" gabion snapshot create / third

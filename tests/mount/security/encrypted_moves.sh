@@ -111,7 +111,7 @@ if is_long_form || [ -n "${GABION_PREVIOUS_BUILD:-}" ]; then
     # shellcheck source=tests/mount/previous.bash
     . "$helpers/previous.bash" 0.6.0
     mkdir "$work/old"
-    "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$work/old" -o "$own_client,dir_placement=spread"
+    "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$work/old" -o "${own_client%nosharecache}dir_placement=spread"
     cd "$work/old"
     for place in "${places[@]}"; do
         mkdir -p "into-$place" "from-$place/folder"
