@@ -77,6 +77,7 @@ struct log_object {
      * are no longer sent. */
     _Atomic bool is_too_wide TRANSIENT;
     _Atomic bool is_reserved TRANSIENT; /* see log_object_use_set_aside() */
+    bool was_named TRANSIENT; /* by a commit, whatever became of that */
     /* Borrowed, or NULL: full stripes are in its journal. */
     struct ledger *ledger TRANSIENT;
     uint32_t tag TRANSIENT;            /* for the flushing thread */

@@ -73,6 +73,7 @@ static uint32_t name_object(struct flush *flush, struct flush_object *object)
     if (object->info_index == NO_INDEX ||
         object->info_index < commits->first_info) {
         assert(commits->n_infos < flush->n_objects + flush->n_items);
+        object->log->was_named = true;
         object->info_index = (uint32_t)commits->n_infos;
         (void)log_object_info(object->log, &commits->infos[commits->n_infos++]);
     }
@@ -130,10 +131,16 @@ static int emit_pending(struct flush *flush,
     return rc;
 }
 
+/* An object that the shard may have refused must not fail the commit of other
+ * data again, and one that it may have deleted must not come back. */
+static bool may_give_up(const struct log_object *log)
+{
+    return !log->needs_copy && !log->committed && !log->was_named;
+}
+
 /* Many blocks of a dropped file, or of data that has been overwritten, may be
  * stored already. Committing their objects without extents makes them garbage,
- * which frees the space long before a scrub would. An object that the shard may
- * have refused must not fail the commit of other data again. */
+ * which frees the space long before a scrub would. */
 static void name_dead_objects(struct flush *flush,
                               const struct flush_item *item)
 {
@@ -141,7 +148,7 @@ static void name_dead_objects(struct flush *flush,
         struct flush_object *object = &flush->objects[i];
 
         if (object->item == item && !object->is_live &&
-            (item->is_dropped || !object->log->needs_copy) &&
+            (item->is_dropped || may_give_up(object->log)) &&
             log_object_was_sent(object->log) && flush_is_in_pool(object)) {
             (void)name_object(flush, object);
             flush->commits->infos[object->info_index].missing = 0;
