@@ -97,8 +97,8 @@ struct shard {
     /* checkpoint_task only: pages have been released since the last checkpoint
      */
     bool has_released;
-    int64_t checkpointed_ms; /* checkpoint_task only: when one was last due */
     atomic_bool cancels;     /* aborts the install */
+    int64_t checkpointed_ms; /* checkpoint_task only: when one was last due */
     struct {
         uint64_t index; /* minimum applied index; 0: no copy is needed */
         uint32_t node;  /* node to fetch from */
