@@ -393,6 +393,12 @@ int meta_inode_put(struct meta_db *db, const struct meta_inode *inode)
     if (rc == 0) {
         rc = recount(db, inode->ino, inode);
     }
+    if (rc == 0 && inode->preallocated.to == 0 &&
+        cache_slot(db, inode->ino)->reserved != 0) {
+        assert(cache_slot(db, inode->ino)->ino == inode->ino);
+        rc = meta_prealloc_write_reserved(db,
+                                          inode); /* its last range is gone */
+    }
     if (rc == 0) {
         rc = write_or_merge(db, inode);
     }

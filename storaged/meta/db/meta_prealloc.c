@@ -108,7 +108,8 @@ static bool has_reservations(const struct meta_db *db)
     return meta_db_feature_level(db) >= FEATURE_LEVEL_DORMANCY;
 }
 
-static int write_reserved(struct meta_db *db, const struct meta_inode *inode)
+int meta_prealloc_write_reserved(struct meta_db *db,
+                                 const struct meta_inode *inode)
 {
     if (inode->reserved > inode->unwritten) {
         return -EBADMSG; /* P4 */
@@ -135,10 +136,11 @@ int meta_prealloc_write_counts(struct meta_db *db,
                              "UPDATE inode SET unwritten = ?2 WHERE ino = ?1",
                              SQL_VALUES(inode->ino, inode->unwritten));
 
-    return rc != 0 ? rc : write_reserved(db, inode);
+    return rc != 0 ? rc : meta_prealloc_write_reserved(db, inode);
 }
 
-/* The ranges are left in the byte order of the column. */
+/* The ranges are left in the byte order of the column. `reserved` is left to
+ * meta_inode_put(), which needs its old value for the usage. */
 static int store(struct meta_db *db,
                  struct meta_inode *inode,
                  struct ranges *ranges)
@@ -160,8 +162,8 @@ static int store(struct meta_db *db,
     }
     inode->preallocated = meta_prealloc_span_of(ranges->items, size);
     meta_sql_bind_bytes(update, 3, ranges->items, size);
-    rc = meta_sql_run(update);
-    return rc != 0 ? rc : write_reserved(db, inode);
+    db->has_reserved_news = true;
+    return meta_sql_run(update);
 }
 
 /* --------------------------------------------------------------- counting */

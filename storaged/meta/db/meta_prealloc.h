@@ -62,6 +62,10 @@ MUST_CHECK int meta_prealloc_note_extent(struct meta_db *db,
 MUST_CHECK int meta_prealloc_write_counts(struct meta_db *db,
                                           const struct meta_inode *inode);
 
+/* Write only `reserved`. */
+MUST_CHECK int meta_prealloc_write_reserved(struct meta_db *db,
+                                            const struct meta_inode *inode);
+
 /* Whether an inode with ranges has been written since the last call.
  * Thread-safe. */
 bool meta_prealloc_take_news(struct meta_db *db);

@@ -8,6 +8,7 @@
 #include "common/mix64.h"
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_prealloc.h"
 #include "tests/lib/meta_commit.h"
 #include "tests/run_suite.h"
@@ -256,6 +257,20 @@ START_TEST(a_reservation_lasts_until_it_is_written_or_freed)
 }
 END_TEST
 
+/* The directory evicts the file from the cache of inodes during the op. */
+START_TEST(a_removal_takes_the_reservation_out_of_the_usage)
+{
+    open_file(FEATURE_LEVEL_DORMANCY);
+    while (ino % META_INODE_CACHE_SIZE != ROOT) {
+        ck_assert_int_eq(meta_fixture_unlink(&f, ROOT, "file", false), 0);
+        ino = meta_fixture_file(&f, ROOT, "file");
+    }
+    ck_assert_uint_eq(reserve(0, 100), 100);
+    ck_assert_int_eq(meta_fixture_unlink(&f, ROOT, "file", false), 0);
+    meta_fixture_check_and_close(&f);
+}
+END_TEST
+
 START_TEST(older_levels_and_mounts_reserve_nothing)
 {
     open_file(FEATURE_LEVEL_NARROW);
@@ -296,6 +311,7 @@ int main(void)
     tcase_add_test(all, a_late_commit_can_write_to_a_half_freed_file);
     tcase_add_test(all, level_5_preallocates_nothing);
     tcase_add_test(all, a_reservation_lasts_until_it_is_written_or_freed);
+    tcase_add_test(all, a_removal_takes_the_reservation_out_of_the_usage);
     tcase_add_test(all, older_levels_and_mounts_reserve_nothing);
     tcase_add_test(all, joined_gaps_are_not_reserved);
     tcase_add_loop_test(
