@@ -1,4 +1,4 @@
-/* Every condition of a cluster that its operator is told about.
+/* Every condition of a cluster that is reported to its operator.
  *
  *   ROW(constant, name, severity, traits, text, advice)
  *
