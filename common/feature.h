@@ -92,3 +92,7 @@
 
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_DORMANCY
+
+/* The lowest level at which a cluster serves. Older data is replayed and
+ * migrated first, and older programs are refused. */
+#define FEATURE_LEVEL_FLOOR FEATURE_LEVEL_NARROW
