@@ -21,4 +21,5 @@ sim_sources += files(
   'setting_commands.c',
   'shard_commands.c',
   'tier_commands.c',
+  'upgrade.c',
 )

@@ -7,6 +7,7 @@
 #include "tests/sim/cluster/admin/distance.h"
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
+#include "tests/sim/cluster/admin/upgrade.h"
 #include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/conduct/calm.h"
 #include "tests/sim/cluster/conduct/remains.h"
@@ -42,6 +43,7 @@ static void prepare(void)
 {
     begin_phase("preparation", 0);
     permits_choose();
+    upgrade_choose();
     cluster_form();
     mounts_set_seeds(sim_cluster.seeds);
     mounts_start();
@@ -65,6 +67,7 @@ static void work_under_faults(void)
     features_start(end_ns);
     administrator_start();
     faults_start();
+    upgrade_start();
     listeners_disturb();
     if (run_is_tolerant()) {
         action_sleep(NEVER);
@@ -78,6 +81,7 @@ static void work_under_faults(void)
 static void recover(void)
 {
     begin_phase("recovery", 0);
+    upgrade_count();
     services_await();
     administrator_finish();
     if (!run_is_tolerant()) {
@@ -86,6 +90,7 @@ static void recover(void)
     features_finish();
     listeners_stop();
     audit_recovery();
+    upgrade_await();
 }
 
 static void await_mount(struct mount *mount)

@@ -1,15 +1,20 @@
 /* Part of the image: it reports to promises.h what a node tells its peers, its
- * index and its Raft log, and changes nothing. */
+ * index and its Raft log, and changes only the level that it claims
+ * to support. */
+#include <sys/param.h>
+
 #include "common/object/objio.h"
 #include "common/object/stripe.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
+#include "proto/cluster.pb-c.h"
 #include "storaged/block/block_index_dead.h"
 #include "storaged/block/block_state.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/jobs/heal_ops.h"
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/raft/raft_message.h"
+#include "tests/sim/cluster/admin/upgrade.h"
 #include "tests/sim/cluster/durable/hooks.h"
 #include "tests/sim/cluster/durable/promises.h"
 
@@ -145,6 +150,8 @@ void __wrap_rpc_reply(struct rpc_request *request,
 {
     const ProtobufCMessageDescriptor *type = reply->descriptor;
     const void *message = __real_rpc_request_message(request);
+    Gabion__FeatureLevelReply level;
+    Gabion__HelloReply hello;
 
     durable_before_success();
     if (type == &gabion__put_block_reply__descriptor) {
@@ -157,6 +164,15 @@ void __wrap_rpc_reply(struct rpc_request *request,
         report_restore(message, (const void *)reply);
     } else if (type == &gabion__delete_objects_reply__descriptor) {
         report_deletion((const void *)reply);
+    } else if (type == &gabion__feature_level_reply__descriptor) {
+        level = *(const Gabion__FeatureLevelReply *)reply;
+        level.supported = MIN(level.supported, upgrade_supported_level());
+        reply = &level.base;
+    } else if (type == &gabion__hello_reply__descriptor) {
+        hello = *(const Gabion__HelloReply *)reply;
+        hello.feature_level =
+            MIN(hello.feature_level, upgrade_supported_level());
+        reply = &hello.base;
     }
     __real_rpc_reply(request, reply, payload, payload_offset, payload_size);
 }
