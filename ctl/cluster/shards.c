@@ -15,11 +15,9 @@
 #include "cli/help_options.h"
 #include "cluster/calls/routes.h"
 #include "cluster/map/cluster_slots.h"
-#include "cluster/map/legacy_map.h"
 #include "cluster/usage/slot_count.h"
 #include "common/clock.h"
 #include "common/config.h"
-#include "common/feature.h"
 #include "ctl/status/slot_balance.h"
 
 #define POLL_NS 200000000
@@ -50,7 +48,7 @@ static int count_inodes(const struct tree_call *call,
                         uint64_t inodes[METADATA_SLOTS],
                         struct errmsg *msg)
 {
-    int rc = map_change_check_level(call->map, msg);
+    int rc = 0;
 
     for (uint32_t i = 0; i < call->map->n_shards && rc == 0; i++) {
         if (count_slots(call->map, i) > 0) {
@@ -90,9 +88,6 @@ static void print_ranges(const struct cluster_map *map,
 /* Why the cluster moves no slots on its own, or NULL. */
 static const char *why_manual(const struct cluster_map *map)
 {
-    if (map->feature_level < FEATURE_LEVEL_BALANCER) {
-        return "until all nodes are upgraded";
-    }
     if (map->manual_shards) {
         return "because of the setting manual_shards";
     }
@@ -358,9 +353,7 @@ struct summary {
     uint64_t n_inodes; /* in those */
     uint64_t largest;  /* inodes of the largest shard afterwards */
     unsigned largest_slot;
-    bool is_change;        /* of the map */
-    bool admits_legacy;    /* release 0.1 can use the cluster afterwards */
-    struct errmsg refusal; /* why it cannot */
+    bool is_change; /* of the map */
 };
 
 static struct summary summarize(const struct cluster_map *map,
@@ -383,9 +376,6 @@ static struct summary summarize(const struct cluster_map *map,
             summary.n_inodes += target->inodes[slot];
         }
     }
-    summary.admits_legacy =
-        legacy_map_check_slots(target->shards, target->n_shards,
-                               &summary.refusal) == 0;
     return summary;
 }
 
@@ -433,21 +423,15 @@ static int shards_change(const struct tree_call *call, struct errmsg *msg)
     if (!call->json) {
         print_summary(call, &target, &summary);
     }
-    if (!call->json && !summary.admits_legacy) {
-        (void)fprintf(call->file,
-                      "Older mounts and commands will be refused: %s.\n",
-                      summary.refusal.text);
-    }
     if (!tree_call_has(call, "dry-run") && !tree_call_has(call, "no-wait")) {
         rc = await_moves(call, call->map->version + summary.is_change,
                          call->json ? NULL : call->file);
     }
     if (rc == 0 && call->json) {
-        json_print(json_pack("{s:o, s:o, s:o, s:b}", "shards",
+        json_print(json_pack("{s:o, s:o, s:o}", "shards",
                              json_uint(target.n_shards), "moved_slots",
                              json_uint(summary.n_slots), "moved_inodes",
-                             json_uint(summary.n_inodes), "admits_92a8e1c",
-                             summary.admits_legacy),
+                             json_uint(summary.n_inodes)),
                    call->file);
     }
     return rc;

@@ -6,129 +6,105 @@
 #include <sys/param.h>
 
 #include "cluster/map/cluster_slots.h"
-#include "cluster/map/legacy_map.h"
+#include "common/sorted.h"
 
 /* The least weight of a slot, in inodes. */
 #define EMPTY_WEIGHT 64u
 
-#define NO_SHARD SHARDS_MAX
+struct slot {
+    unsigned index;
+    uint64_t weight;
+};
+
+DEFINE_ORDER(by_weight,
+             struct slot,
+             slot,
+             slot->weight,
+             DESCENDING(slot->index));
 
 struct plan {
-    const uint64_t *inodes; /* borrowed: by slot */
-    const uint8_t *shards;  /* borrowed: the current shard of each slot */
+    struct slot slots[METADATA_SLOTS]; /* the lightest first */
+    uint8_t shards[METADATA_SLOTS];    /* by the slot's index */
+    uint64_t loads[SHARDS_MAX];        /* the weights of each shard's slots */
+    uint64_t share;                    /* the mean load */
     size_t n_shards;
-    uint64_t empty; /* the weight of an empty slot */
-    uint64_t weights[METADATA_SLOTS];
-    uint64_t total;                  /* of `weights` */
-    unsigned bounds[SHARDS_MAX + 1]; /* range i ends before bounds[i + 1] */
-    bool has_shard[SHARDS_MAX];      /* by range */
-    bool has_range[SHARDS_MAX];      /* by shard */
 };
 
 /* A slot cannot be divided. One that exceeds a share fills a shard, and the
  * rest is shared among the others: its weight is cut until it equals a share.
  */
-static void weigh(struct plan *plan)
+static void weigh(struct plan *plan, const uint64_t *inodes)
 {
     uint64_t n_inodes = 0;
-    uint64_t share = UINT64_MAX;
+    uint64_t empty;
     uint64_t previous;
 
     for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
-        n_inodes += plan->inodes[slot];
+        n_inodes += inodes[slot];
     }
-    plan->empty = EMPTY_WEIGHT + n_inodes / METADATA_SLOTS / 8;
+    empty = EMPTY_WEIGHT + n_inodes / METADATA_SLOTS / 8;
+    plan->share = UINT64_MAX;
     do {
-        previous = share;
-        plan->total = 0;
-        for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
-            plan->weights[slot] =
-                MIN(plan->inodes[slot] + plan->empty, previous);
-            plan->total += plan->weights[slot];
+        uint64_t total = 0;
+
+        previous = plan->share;
+        for (unsigned i = 0; i < METADATA_SLOTS; i++) {
+            plan->slots[i] =
+                (struct slot){ i, MIN(inodes[i] + empty, previous) };
+            total += plan->slots[i].weight;
         }
-        share = plan->total / plan->n_shards;
-    } while (share < previous);
+        plan->share = total / plan->n_shards;
+    } while (plan->share < previous);
+    for (size_t i = 0; i < METADATA_SLOTS; i++) {
+        plan->loads[plan->shards[i]] += plan->slots[i].weight;
+    }
+    SORT(plan->slots, METADATA_SLOTS, by_weight);
 }
 
-/* Cut the slots into a range for each shard. A range ends where its weight is
- * nearest to an equal share of the weight that is left. */
-static void cut_ranges(struct plan *plan)
+static size_t find_lightest(const struct plan *plan)
 {
-    uint64_t left = plan->total;
-    unsigned slot = 0;
+    size_t lightest = 0;
 
-    for (size_t range = 0; range < plan->n_shards; range++) {
-        size_t n_later = plan->n_shards - range - 1;
-        uint64_t share = left / (n_later + 1);
-        uint64_t load = 0;
-
-        do {
-            load += plan->weights[slot++];
-        } while (slot < METADATA_SLOTS - n_later &&
-                 load + plan->weights[slot] / 2 <= share);
-        left -= load;
-        plan->bounds[range + 1] = slot;
-    }
-    assert(slot == METADATA_SLOTS);
-}
-
-/* A range and a shard that could serve it. */
-struct match {
-    size_t range;
-    size_t shard;
-    uint64_t kept; /* the weight that the shard already has in the range */
-};
-
-/* Replace `best` if the range has a better match with a shard without range. */
-static void match_range(const struct plan *plan,
-                        size_t range,
-                        struct match *best)
-{
-    uint64_t kept[SHARDS_MAX] = { 0 };
-
-    for (unsigned slot = plan->bounds[range]; slot < plan->bounds[range + 1];
-         slot++) {
-        kept[plan->shards[slot]] += plan->inodes[slot] + plan->empty;
-    }
-    for (size_t shard = 0; shard < plan->n_shards; shard++) {
-        if (!plan->has_range[shard] &&
-            (best->shard == NO_SHARD || kept[shard] > best->kept)) {
-            *best = (struct match){ range, shard, kept[shard] };
+    for (size_t shard = 1; shard < plan->n_shards; shard++) {
+        if (plan->loads[shard] < plan->loads[lightest]) {
+            lightest = shard;
         }
     }
+    return lightest;
 }
 
-/* Give each range to a shard, the pair that keeps the most in place first. The
- * first range has slot 0, which cannot move. */
-static void assign_ranges(struct plan *plan, uint8_t ret_shards[METADATA_SLOTS])
+/* Move slots off the shards that exceed their share, and return whether any has
+ * moved. One shard is filled before the next, because each pair of shards takes
+ * a move of its own. Each step brings two loads closer, so repetitions end. */
+static bool relieve(struct plan *plan)
 {
-    struct match best = { .range = 0, .shard = plan->shards[0] };
+    size_t to = find_lightest(plan);
+    bool has_moved = false;
 
-    while (best.shard != NO_SHARD) {
-        unsigned first = plan->bounds[best.range];
+    for (size_t i = 0; i < METADATA_SLOTS; i++) {
+        const struct slot slot = plan->slots[i];
+        uint64_t *load = &plan->loads[plan->shards[slot.index]];
 
-        memset(&ret_shards[first], (int)best.shard,
-               plan->bounds[best.range + 1] - first);
-        plan->has_shard[best.range] = true;
-        plan->has_range[best.shard] = true;
-        best.shard = NO_SHARD;
-        for (size_t range = 0; range < plan->n_shards; range++) {
-            if (!plan->has_shard[range]) {
-                match_range(plan, range, &best);
-            }
+        if (plan->loads[to] + slot.weight > plan->share) {
+            to = find_lightest(plan);
+        }
+        if (slot.index != 0 && *load > plan->share &&
+            plan->loads[to] + slot.weight < *load) {
+            *load -= slot.weight;
+            plan->loads[to] += slot.weight;
+            plan->shards[slot.index] = (uint8_t)to;
+            has_moved = true;
         }
     }
+    return has_moved;
 }
 
-/* The weight of the heaviest shard, if `shards` had the shard of each slot. */
-static uint64_t find_peak(const struct plan *plan, const uint8_t *shards)
+static uint64_t find_peak(const struct plan *plan)
 {
-    uint64_t loads[SHARDS_MAX] = { 0 };
     uint64_t peak = 0;
 
-    for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
-        loads[shards[slot]] += plan->weights[slot];
-        peak = MAX(peak, loads[shards[slot]]);
+    for (size_t shard = 0; shard < plan->n_shards; shard++) {
+        peak = MAX(peak, plan->loads[shard]);
     }
     return peak;
 }
@@ -137,20 +113,19 @@ void slot_balance_plan(const uint64_t inodes[METADATA_SLOTS],
                        size_t n_shards,
                        uint8_t shards[METADATA_SLOTS])
 {
-    struct plan plan = { .inodes = inodes,
-                         .shards = shards,
-                         .n_shards = n_shards };
-    uint8_t planned[METADATA_SLOTS] = { 0 };
+    struct plan plan = { .n_shards = n_shards };
+    bool has_empty;
     uint64_t peak;
 
     assert(n_shards > 0 && n_shards <= SHARDS_MAX);
-    weigh(&plan);
-    cut_ranges(&plan);
-    assign_ranges(&plan, planned);
-    peak = find_peak(&plan, planned);
-    if (!legacy_map_has_ranges(shards, n_shards) ||
-        find_peak(&plan, shards) > peak + peak / 10) {
-        memcpy(shards, planned, sizeof planned);
+    memcpy(plan.shards, shards, sizeof plan.shards);
+    weigh(&plan, inodes);
+    has_empty = plan.loads[find_lightest(&plan)] == 0;
+    peak = find_peak(&plan);
+    while (relieve(&plan)) {
+    }
+    if (has_empty || peak > find_peak(&plan) + find_peak(&plan) / 10) {
+        memcpy(shards, plan.shards, sizeof plan.shards);
     }
 }
 

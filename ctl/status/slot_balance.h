@@ -9,11 +9,11 @@
 #include "ctl/status/status.h"
 
 /* Change `shards`, the shard of each slot, so that `n_shards` shards have about
- * equal numbers of inodes, each in one range of at least one slot, as release
- * 0.1 needs them. `inodes` are those of each slot. Empty slots count a
- * little, so that they are spread too. Each range goes to a shard that has much
- * of it already, and slot 0 stays. Existing ranges are kept unless the largest
- * exceeds the largest new one by a tenth. */
+ * equal numbers of inodes, and at least one slot each. `inodes` are those of
+ * each slot. Empty slots count a little, so that they are spread too. Slots
+ * leave only shards that have more than their share, and slot 0 stays. Unless a
+ * shard is empty, nothing moves if the largest is within a tenth of the plan's.
+ */
 void slot_balance_plan(const uint64_t inodes[METADATA_SLOTS],
                        size_t n_shards,
                        uint8_t shards[METADATA_SLOTS]);

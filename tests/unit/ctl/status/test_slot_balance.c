@@ -3,7 +3,6 @@
 #include <check.h>
 
 #include "cluster/conditions/finders.h"
-#include "cluster/map/legacy_map.h"
 #include "common/mix64.h"
 #include "ctl/status/slot_balance.h"
 #include "tests/run_suite.h"
@@ -28,7 +27,9 @@ static void plan(size_t n_old, size_t n_new)
     memcpy(after, before, sizeof after);
     slot_balance_plan(inodes, n_new, after);
     ck_assert_uint_eq(after[0], 0);
-    ck_assert(legacy_map_has_ranges(after, n_new));
+    for (size_t shard = 0; shard < n_new; shard++) {
+        ck_assert_ptr_nonnull(memchr(after, (int)shard, sizeof after));
+    }
 }
 
 static size_t count_moved(void)
@@ -65,12 +66,12 @@ static const struct {
     size_t n_old, n_new;
     size_t n_moved_max; /* slots */
 } growths[] = { { 1, 2, 512 },
-                { 16, 17, 280 },
+                { 16, 17, 64 },
                 { 16, 32, 512 },
                 { 3, 7, 586 },
                 { 1, SHARDS_MAX, 1016 } };
 
-START_TEST(each_shard_gets_an_equal_range_and_few_slots_move)
+START_TEST(each_shard_gets_an_equal_share_and_few_slots_move)
 {
     size_t n_new = growths[_i].n_new;
     size_t share = METADATA_SLOTS / n_new;
@@ -84,17 +85,17 @@ START_TEST(each_shard_gets_an_equal_range_and_few_slots_move)
 }
 END_TEST
 
-START_TEST(a_split_range_is_joined_again)
+START_TEST(a_split_range_stays_split)
 {
     plan(16, 16);
-    after[100] = 5;
+    before[100] = after[100] = 5;
     slot_balance_plan(inodes, 16, after);
     ck_assert_uint_eq(count_moved(), 0);
 }
 END_TEST
 
 /* A few large slots anywhere, the first and the last included. */
-START_TEST(any_inodes_give_ranges_that_a_second_plan_keeps)
+START_TEST(any_inodes_give_a_plan_that_a_second_one_keeps)
 {
     uint64_t seed = (uint64_t)_i + 1;
     size_t n_new = 2 + mix64(seed) % (SHARDS_MAX - 1);
@@ -144,6 +145,15 @@ START_TEST(a_huge_slot_leaves_the_other_shards_even)
 }
 END_TEST
 
+START_TEST(two_huge_slots_of_one_shard_are_separated)
+{
+    inodes[100] = inodes[101] = 50000000;
+    plan(16, 16);
+    ck_assert_uint_eq(count_slots(after[100]), 1);
+    ck_assert_uint_eq(count_slots(after[101]), 1);
+}
+END_TEST
+
 START_TEST(only_a_far_larger_shard_is_reported)
 {
     static struct cluster_map map;
@@ -181,14 +191,15 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, NULL);
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase,
-                        each_shard_gets_an_equal_range_and_few_slots_move, 0,
+                        each_shard_gets_an_equal_share_and_few_slots_move, 0,
                         N(growths));
-    tcase_add_test(tcase, a_split_range_is_joined_again);
-    tcase_add_loop_test(tcase, any_inodes_give_ranges_that_a_second_plan_keeps,
+    tcase_add_test(tcase, a_split_range_stays_split);
+    tcase_add_loop_test(tcase, any_inodes_give_a_plan_that_a_second_one_keeps,
                         0, 30);
     tcase_add_test(tcase, a_nearly_even_cluster_stays_as_it_is);
     tcase_add_test(tcase, a_tree_in_one_shard_is_divided);
     tcase_add_test(tcase, a_huge_slot_leaves_the_other_shards_even);
+    tcase_add_test(tcase, two_huge_slots_of_one_shard_are_separated);
     tcase_add_test(tcase, only_a_far_larger_shard_is_reported);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
