@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "common/array.h"
-#include "common/feature.h"
 #include "common/sorted.h"
 
 #include "client/bulk/bulk.h"
@@ -77,9 +76,6 @@ int apply_find_replaced(const struct apply *apply)
     size_t n = 0;
     int rc = 0;
 
-    if (!bulk_has_level(apply->config->client, FEATURE_LEVEL_COHERENCE)) {
-        return 0;
-    }
     for (size_t i = 0; rc == 0 && i < diff->n_names; i++) {
         if (is_gone_directory(&diff->names[i]) &&
             (rc = ARRAY_GROW(&gone, n)) == 0) {
@@ -128,12 +124,12 @@ int apply_park(struct apply *apply, const struct apply_step *steps, size_t n)
 }
 
 /* An op_queue_failed_cb. The step that removes a directory reports that it is
- * missing. A shard reaches a feature level shortly after the map. */
+ * missing. */
 static int skip_mark(void *context, const void *subject, int rc)
 {
     (void)context;
     (void)subject;
-    return rc == -ENOENT || rc == -EOPNOTSUPP ? 0 : rc;
+    return rc == -ENOENT ? 0 : rc;
 }
 
 int apply_mark_replaced(const struct apply *apply,

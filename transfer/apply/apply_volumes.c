@@ -4,7 +4,6 @@
 
 #include "cli/admin/volume.h"
 #include "cluster/meta/ino.h"
-#include "common/feature.h"
 
 #include "client/api/fs_whole.h"
 #include "client/bulk/bulk.h"
@@ -48,8 +47,7 @@ static int check_vacant(struct meta_client *meta,
         }
         root = map->clients[i].confines.root;
     }
-    if (root == 0 || map->feature_level < FEATURE_LEVEL_REVOCATION ||
-        map->realm_parent[realm] != ino_realm(parent) ||
+    if (root == 0 || map->realm_parent[realm] != ino_realm(parent) ||
         cluster_map_is_mirrored(map, realm)) {
         return -EBUSY;
     }

@@ -1,7 +1,6 @@
 #include "transfer/backup/backup_access.h"
 
 #include "cluster/snapshot/snapshot_rules.h"
-#include "common/feature.h"
 
 #include "client/api/fs_whole.h"
 #include "transfer/backup/backup_identity.h"
@@ -137,8 +136,7 @@ static int revoke_s3(const struct command_run *run,
     struct tree_call call = { .rpc = run->cluster.rpc };
     int rc;
 
-    if (access->newest.carried == NULL ||
-        run->cluster.map->feature_level < FEATURE_LEVEL_CARRYING) {
+    if (access->newest.carried == NULL) {
         return 0;
     }
     call.map = fs_whole_map(access->client);
@@ -164,8 +162,7 @@ int backup_access_restore(const struct command_run *run,
         return rc;
     }
     find_roots(run, source, backup, access);
-    if (identity.authority != 0 &&
-        run->cluster.map->feature_level >= FEATURE_LEVEL_REVOCATION) {
+    if (identity.authority != 0) {
         rc = check_own(run, &source->archive, &is_own);
     }
     if (rc == 0 && !is_own) {

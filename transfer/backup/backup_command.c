@@ -12,7 +12,6 @@
 #include "cluster/snapshot/backup_job.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
-#include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "common/text/size_text.h"
 
@@ -578,8 +577,7 @@ static int forget(struct backup_run *work)
     hold_for_client(record, NULL);
     rc = archive_hold_only(&run->cluster, record->name, NULL, NULL, run->msg);
     rc = rc != 0 ? rc : backup_snapshot_clean(record, run->msg);
-    if (rc == 0 && !record->is_recorded &&
-        run->cluster.map->feature_level >= FEATURE_LEVEL_BACKUP_JOBS) {
+    if (rc == 0 && !record->is_recorded) {
         errmsg_set(
             run->msg,
             "the cluster records no backups of %s in %s: see gabion status",

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "cluster/snapshot/backup_job.h"
-#include "common/feature.h"
 
 #define STORED_MAX_AGE_S   (36u * 3600u)
 #define VERIFIED_MAX_AGE_S (14u * 86400u)
@@ -76,19 +75,6 @@ void backup_record_close(struct backup_record *record)
     *record = (struct backup_record){ 0 };
 }
 
-static int change(const struct snapshot_client *cluster,
-                  Gabion__SnapshotAction action,
-                  Gabion__BackupJob *job,
-                  struct errmsg *msg)
-{
-    if (cluster->map->feature_level < FEATURE_LEVEL_BACKUP_JOBS) {
-        return 0;
-    }
-    return snapshot_client_change(
-        cluster, &CHANGE_SNAPSHOT_REQUEST(.action = action, .backup = job),
-        NULL, msg);
-}
-
 void backup_record_warn(const struct errmsg *why)
 {
     (void)fprintf(
@@ -101,8 +87,8 @@ bool backup_record_report(const struct snapshot_client *cluster,
                           Gabion__BackupJob *job)
 {
     struct errmsg why = { "" };
-    int rc = change(cluster, GABION__SNAPSHOT_ACTION__SNAPSHOT_REPORT_BACKUP,
-                    job, &why);
+    int rc =
+        SNAPSHOT_CHANGE(cluster, SNAPSHOT_REPORT_BACKUP, &why, .backup = job);
 
     if (rc != 0) {
         backup_record_warn(&why);
@@ -123,7 +109,6 @@ void backup_record_save(struct backup_record *record)
 
 int backup_record_forget(struct backup_record *record)
 {
-    return change(&record->run->cluster,
-                  GABION__SNAPSHOT_ACTION__SNAPSHOT_FORGET_BACKUP, &record->job,
-                  record->run->msg);
+    return SNAPSHOT_CHANGE(&record->run->cluster, SNAPSHOT_FORGET_BACKUP,
+                           record->run->msg, .backup = &record->job);
 }

@@ -1,5 +1,5 @@
 /* What a cluster records about a location of backups, for monitoring and to
- * notice that they have vanished. Below feature level 4, nothing is recorded.
+ * notice that they have vanished.
  * Errors are as in command.h. */
 #pragma once
 

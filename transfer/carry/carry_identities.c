@@ -11,7 +11,6 @@
 #include "cluster/map/cluster_revoked.h"
 #include "common/config/text_file.h"
 #include "common/encoding.h"
-#include "common/feature.h"
 
 #include "transfer/carry/carry_revoked.h"
 
@@ -403,9 +402,6 @@ static int stamp(struct copying *copying,
     Gabion__S3Identity *identity = s3_identity_copy(&copying->arena, local);
     int rc;
 
-    if (call->map->feature_level < FEATURE_LEVEL_S3_IDENTITIES) {
-        return 0;
-    }
     identity->n_key = identity->n_web = 0;
     identity->source = copying->all->cluster;
     identity->source_version = copying->all->version;

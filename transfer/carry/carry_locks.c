@@ -5,7 +5,6 @@
 
 #include "cluster/meta/property_table.h"
 #include "common/array.h"
-#include "common/feature.h"
 #include "common/sorted.h"
 
 #include "client/bulk/bulk_change.h"
@@ -191,9 +190,7 @@ int carry_locks_make_way(struct client *client,
                          bool keeps_anchored)
 {
     struct way way = { .client = client, .keeps_anchored = keeps_anchored };
-    int rc = bulk_has_level(client, FEATURE_LEVEL_CARRYING)
-                 ? note_changes(&way, diff)
-                 : 0;
+    int rc = note_changes(&way, diff);
 
     while (rc == 0 && way.first < way.n) {
         size_t end = way.n;
@@ -293,7 +290,7 @@ static int run_sweep(struct sweep sweep, uint64_t snapshot, uint64_t root)
     struct tree_node *unused;
     int rc = tree_init(&sweep.tree, bulk_meta(sweep.client), snapshot, root);
 
-    if (rc == 0 && bulk_has_level(sweep.client, FEATURE_LEVEL_CARRYING)) {
+    if (rc == 0) {
         rc = list_locks(sweep.client, snapshot, snapshot,
                         GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS, &sweep.files);
     }

@@ -62,7 +62,6 @@ MUST_CHECK int command_connect(const struct command_run *run,
 
 /* Make an existing directory a volume, with its policy and rules, and update
  * `directory`. Errors: -ENOTEMPTY, without `msg`, it stays a plain directory
- * because it has entries or snapshots; -EOPNOTSUPP it has neither, but the
- * feature level is too low; those of `gabion volume convert` */
+ * because it has entries or snapshots; those of `gabion volume convert` */
 MUST_CHECK int command_convert_unused(const struct command_run *run,
                                       struct tree_path *directory);

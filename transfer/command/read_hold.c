@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/mix64.h"
 
 #define HOLD_S   45u
@@ -67,9 +66,6 @@ int read_hold_add(struct read_hold *hold, uint64_t number)
     struct errmsg why = { "" };
     int rc;
 
-    if (hold->run->cluster.map->feature_level < FEATURE_LEVEL_REVOCATION) {
-        return 0;
-    }
     if (reader.id == 0) {
         reader.id =
             hold->path != NULL ? id_of_path(hold->path) : snapshot_new_id();
@@ -80,7 +76,7 @@ int read_hold_add(struct read_hold *hold, uint64_t number)
         hold->renew_ms = clock_mono_ms() + RENEW_MS;
         rc = worker_start(&hold->worker, "read-hold", renew, hold, 0);
     }
-    if (rc == 0 || rc == -EACCES || rc == -EOPNOTSUPP) {
+    if (rc == 0 || rc == -EACCES) {
         return 0;
     }
     errmsg_set(hold->run->msg, "cannot hold the snapshot: %s",

@@ -20,8 +20,7 @@ struct read_hold {
     struct worker worker;
 };
 
-/* Hold one more snapshot. Does nothing below feature level 4, or without an
- * administrator's identity.
+/* Hold one more snapshot. Does nothing without an administrator's identity.
  * Errors, described in `run->msg`: those of snapshot_client_change(); -EAGAIN
  */
 MUST_CHECK int read_hold_add(struct read_hold *hold, uint64_t number);

@@ -15,7 +15,6 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/temporary_name.h"
 #include "common/checksum.h"
-#include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "proto/wire.h"
 
@@ -348,13 +347,6 @@ static int run_conversion(const struct command_run *run,
 {
     int rc;
 
-    if (run->cluster.map->feature_level < FEATURE_LEVEL_UNPINNING) {
-        errmsg_set(
-            run->msg,
-            "a conversion needs feature level %u: upgrade all nodes first",
-            FEATURE_LEVEL_UNPINNING);
-        return -EOPNOTSUPP;
-    }
     work->call.rpc = run->cluster.rpc;
     rc = command_connect(run, false, &work->client);
     if (rc == 0) {

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "common/array.h"
-#include "common/feature.h"
 
 #include "client/bulk/bulk_change.h"
 #include "client/bulk/inspect.h"
@@ -216,9 +215,7 @@ int sealed_tree_remove(const struct sealed_tree *sealed,
                        const char *name)
 {
     struct op_queue queue = { .client = sealed->client };
-    int rc = bulk_has_level(sealed->client, FEATURE_LEVEL_COHERENCE)
-                 ? mark_replaced(sealed)
-                 : 0;
+    int rc = mark_replaced(sealed);
 
     assert(sealed->inodes[0].is_sealed);
     for (size_t i = 0; rc == 0 && i < sealed->n_inodes; i++) {

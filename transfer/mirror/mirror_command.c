@@ -12,7 +12,6 @@
 #include "cluster/snapshot/mirror_hold.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
-#include "common/feature.h"
 
 #include "transfer/apply/properties.h"
 #include "transfer/mirror/mirror_plan.h"
@@ -100,14 +99,6 @@ static int check_source(struct mirror_work *work)
     struct errmsg *msg = work->run->msg;
     char hold[] = MIRROR_HOLD_PREFIX;
 
-    if (work->source.map->feature_level < FEATURE_LEVEL_HISTORY ||
-        work->target.map->feature_level < FEATURE_LEVEL_HISTORY) {
-        errmsg_set(msg,
-                   "a mirror needs feature level %u: finish the upgrade of "
-                   "both clusters first",
-                   FEATURE_LEVEL_HISTORY);
-        return -EOPNOTSUPP;
-    }
     if (work->source.map->id == work->target.map->id) {
         errmsg_set(
             msg,
@@ -154,38 +145,6 @@ static int create_volume(struct mirror_work *work)
     return volume_create(&call, &work->directory, 0755, work->run->msg);
 }
 
-/* Feature level 3 has no conversions, so only the storage policy stays. */
-static int replace_by_volume(struct mirror_work *work)
-{
-    const struct tree_path old = work->directory;
-    struct errmsg *msg = work->run->msg;
-    int rc = site_connect(&work->target, msg);
-    struct op_queue queue = { .client = work->target.client };
-    Gabion__Attr attr;
-
-    if (rc == 0) {
-        msg->text[0] = '\0';
-        rc = bulk_get_attr(work->run->meta, old.ino, &attr);
-    }
-    if (rc == 0) {
-        rc = fs_rmdir(queue.client, attr.parent, strrchr(old.path, '/') + 1);
-    }
-    if (rc == 0) {
-        rc = tree_path_find(work->target.cluster.rpc, work->target.map,
-                            old.path, &work->directory, msg);
-    }
-    rc = rc != 0 ? rc : create_volume(work);
-    work->directory.type = S_IFDIR;
-    if (rc == 0 && attr.policy != 0) {
-        rc = properties_set_attr(
-            &queue, work->directory.ino,
-            &(struct stream_inode){ .policy = attr.policy }, BULK_SET_POLICY);
-    }
-    rc = op_queue_finish(&queue, rc);
-    site_disconnect(&work->target);
-    return rc;
-}
-
 /* Only a volume can refuse writers, so an unused directory becomes one. */
 static int convert_if_unused(struct mirror_work *work)
 {
@@ -194,9 +153,6 @@ static int convert_if_unused(struct mirror_work *work)
                  ? command_convert_unused(work->run, &work->directory)
                  : 0;
 
-    if (rc == -EOPNOTSUPP) {
-        rc = mirror_work_schedule(work) == NULL ? replace_by_volume(work) : 0;
-    }
     return rc == -ENOTEMPTY ? 0 : rc;
 }
 

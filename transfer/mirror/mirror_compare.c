@@ -7,7 +7,6 @@
 #include "cli/admin/tree_path.h"
 #include "cluster/meta/property_table.h"
 #include "common/config.h"
-#include "common/feature.h"
 #include "common/text/path.h"
 #include "common/tls/identity.h"
 
@@ -359,19 +358,7 @@ static void check_options(const struct mirror_comparison *sites)
 
 void mirror_compare_sites(const struct mirror_comparison *comparison)
 {
-    uint32_t level = comparison->source->map->feature_level;
-    bool has_identity = comparison->source->address.identity != NULL;
-
     check_options(comparison);
-    if (has_identity && level < FEATURE_LEVEL_DRAINING) {
-        add(comparison, MIRROR_MISSING, "source",
-            "it lists its users and clients only after an upgrade");
-        return;
-    }
-    if (has_identity && level < FEATURE_LEVEL_COHERENCE) {
-        add(comparison, MIRROR_DIFFERENT, property_name(PROPERTY_SCHEDULE),
-            "the source lists its schedules to a mirror only after an upgrade");
-    }
     compare_access(comparison);
     compare_rules(comparison);
 }

@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "common/tls/certificate.h"
 #include "common/tls/identity.h"
@@ -112,7 +111,7 @@ static bool lacks_locks(const struct transfer *transfer)
             send_origin(pull->plan.base, pull->source->root)) {
             return !list->snapshot[i]->has_locks &&
                    pull->plan.next->has_locks &&
-                   receive_copies_locks(&transfer->receiving);
+                   transfer->receiving.lock_cap != RECEIVE_NO_LOCKS;
         }
     }
     return false;
@@ -376,8 +375,7 @@ static void repeat_revocations(const struct mirror_pull *pull)
     int rc = 0;
 
     carry_users_read(source, &arena, &carried);
-    if (source->id != call.map->id &&
-        call.map->feature_level >= FEATURE_LEVEL_REVOCATION) {
+    if (source->id != call.map->id) {
         rc = revoke_identities(
             pull, source,
             &(struct carry_access_target){ call.rpc, call.map, &why }, &carried,

@@ -11,7 +11,6 @@
 #include "cli/admin/snapshot_options.h"
 #include "cli/output/json.h"
 #include "cluster/meta/ino.h"
-#include "common/feature.h"
 #include "common/terminal/path_print.h"
 
 #include "transfer/carry/carry_locks.h"
@@ -85,13 +84,7 @@ static int check_sites(const struct exchange *exchange)
     const Gabion__Mirror *back =
         other->existing != NULL ? other->existing->mirror : NULL;
 
-    if (MIN(own->target.map->feature_level, other->target.map->feature_level) <
-        FEATURE_LEVEL_DRAINING) {
-        errmsg_set(exchange->msg,
-                   "a switch needs feature level %u: finish the upgrade of "
-                   "both clusters first",
-                   FEATURE_LEVEL_DRAINING);
-    } else if (!site_is_volume(&other->target)) {
+    if (!site_is_volume(&other->target)) {
         errmsg_set(exchange->msg,
                    "the source %s is not a volume, so it cannot refuse "
                    "writers: see gabion volume convert",

@@ -8,8 +8,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "common/feature.h"
-
 #include "client/api/fs_whole.h"
 #include "transfer/receive/receive_impl.h"
 #include "transfer/send/send.h"
@@ -69,8 +67,7 @@ static int take_over(struct receiver *receiver)
     int rc = lock_directory(receiver);
 
     bulk_ignore_flags(config->client);
-    if (!receive_is_exclusive(receiver) &&
-        bulk_has_level(config->client, FEATURE_LEVEL_COHERENCE)) {
+    if (!receive_is_exclusive(receiver)) {
         receiver->writer = bulk_writer(config->client);
     }
     if (rc == 0 && config->admit != NULL) {
@@ -279,9 +276,6 @@ static int read_plan(struct receiver *receiver, struct records *records)
     const Gabion__Snapshot *base = receiver->base;
     int rc = stream_reader_plan(records->reader, &receiver->feed.plan);
 
-    if (rc == 0 && receiver->feed.plan->has_many_xattrs) {
-        rc = receive_check_many_xattrs(receiver);
-    }
     if (rc == 0 && base != NULL && base->origin == 0 && base->has_locks) {
         rc = stream_reader_next(records->reader, &records->first);
         records->has_first = rc == 0;

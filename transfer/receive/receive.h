@@ -77,9 +77,6 @@ MUST_CHECK int receive_stream(const struct receive_config *config,
                               struct receive_totals *ret_totals,
                               struct errmsg *msg);
 
-/* Whether receive_stream() copies locks. */
-bool receive_copies_locks(const struct receive_config *config);
-
 /* Get the token of the unfinished transfer, or zeros.
  * Errors: those of bulk.h */
 MUST_CHECK int receive_get_token(const struct receive_config *config,

@@ -6,7 +6,6 @@
 
 #include "cli/admin/volume.h"
 #include "cluster/meta/ino.h"
-#include "common/feature.h"
 #include "common/terminal/path_print.h"
 
 #include "client/bulk/bulk.h"
@@ -19,12 +18,6 @@
 static bool is_whole_stream(const struct receiver *receiver)
 {
     return receiver->list != NULL;
-}
-
-bool receive_copies_locks(const struct receive_config *config)
-{
-    return config->lock_cap != RECEIVE_NO_LOCKS &&
-           bulk_has_level(config->client, FEATURE_LEVEL_CARRYING);
 }
 
 static int apply_users(const struct receive_config *config,
@@ -61,13 +54,7 @@ int receive_root_carried(const struct receiver *receiver,
              : -EBADMSG;
     call.map = fs_whole_map(config->client);
     volume_remove_leftovers(&call, config->path);
-    if (call.map->feature_level < FEATURE_LEVEL_CARRYING) {
-        (void)fprintf(
-            stderr,
-            "gabion: warning: the locks and owners of S3 objects need feature "
-            "level %u: they follow once this cluster is upgraded\n",
-            FEATURE_LEVEL_CARRYING);
-    } else if (rc == 0) {
+    if (rc == 0) {
         rc = apply_users(config, &call, carried, &why);
     }
     if (rc != 0) {
@@ -141,7 +128,7 @@ static int read_lock(const struct receiver *receiver,
     int rc = -EBADMSG;
 
     if (bytes.len == 0 || !S_ISREG(node->type) || !is_whole_stream(receiver) ||
-        !receive_copies_locks(receiver->config)) {
+        receiver->config->lock_cap == RECEIVE_NO_LOCKS) {
         return -ENODATA;
     }
     carried = gabion__carried__unpack(NULL, bytes.len, bytes.data);

@@ -5,10 +5,8 @@
 #include <semaphore.h>
 #include <sys/param.h>
 
-#include "cluster/meta/xattr_limits.h"
 #include "common/array.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/object/policy.h"
 #include "common/thread/thread_pool.h"
 
@@ -194,40 +192,15 @@ static bool defer_attr(struct file *file, const struct stream_inode *wanted)
     return file != NULL && bulk_file_defer_attr(file, &set);
 }
 
-int receive_check_many_xattrs(const struct receiver *receiver)
-{
-    if (bulk_has_level(receiver->config->client, FEATURE_LEVEL_COHERENCE)) {
-        return 0;
-    }
-    errmsg_set(receiver->msg,
-               "the stream has a file with more than %u xattrs, which needs "
-               "feature level %u: upgrade all nodes of this cluster",
-               XATTRS_LEGACY_MAX, FEATURE_LEVEL_COHERENCE);
-    return -EOPNOTSUPP;
-}
-
 /* Whether the entry needs an op for its flags of chattr(1). */
-static bool must_set_flags(struct receiver *receiver,
+static bool must_set_flags(const struct receiver *receiver,
                            const struct receive_entry *entry)
 {
     uint32_t type = receiver->feed.plan->nodes[entry->node].type;
     bool is_wanted = entry->properties.inode.file_flags != 0;
 
-    if ((!is_wanted && !receiver->inodes[entry->node].has_flags) ||
-        (!S_ISREG(type) && !S_ISDIR(type))) {
-        return false;
-    }
-    if (bulk_has_level(receiver->config->client, FEATURE_LEVEL_COHERENCE)) {
-        return true;
-    }
-    if (is_wanted && !receiver->has_dropped_flags) {
-        receiver->has_dropped_flags = true;
-        (void)fprintf(stderr,
-                      "gabion: warning: the flags of chattr are not copied, "
-                      "because they need feature level %u\n",
-                      FEATURE_LEVEL_COHERENCE);
-    }
-    return false;
+    return (is_wanted || receiver->inodes[entry->node].has_flags) &&
+           (S_ISREG(type) || S_ISDIR(type));
 }
 
 static int end_node(struct writing *writing)
@@ -275,9 +248,6 @@ static int begin_node(struct writing *writing,
 
     if (rc == 0 && receiver->inodes[record->node].batch > writing->n_settled) {
         rc = drain(writing);
-    }
-    if (rc == 0 && record->inode.n_xattrs > XATTRS_LEGACY_MAX) {
-        rc = receive_check_many_xattrs(receiver); /* for an extraction */
     }
     if (rc == 0 && record->node == 0) {
         rc = receive_root_carried(receiver, &record->inode);

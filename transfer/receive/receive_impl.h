@@ -55,7 +55,6 @@ struct receiver {
     struct receive_tally tally;    /* stored with the token */
     struct receive_writes earlier; /* before this receiver began */
     bool can_encrypt;
-    bool has_dropped_flags; /* and has warned of that */
     /* The base is this cluster's own, and the sender has received its locks. */
     bool yields_locks;
 };
@@ -218,9 +217,6 @@ MUST_CHECK int receive_replace_running(struct receiver *receiver,
                                        struct stream_position next);
 
 /* ------------------------------------------------------ receive_contents.c */
-
-/* Check that the cluster takes more than 256 xattrs. Errors: -EOPNOTSUPP */
-MUST_CHECK int receive_check_many_xattrs(const struct receiver *receiver);
 
 /* Apply the feed's records. If there is a token, skip those before it, and
  * advance it now and then. */

@@ -3,8 +3,7 @@
  * does. For that moment it is *parked* in an xattr of the cluster's root, where
  * it counts only while the snapshot is missing.
  *
- * From feature level 5, a blank and the tally (receive_tally.c) may follow it.
- */
+ * A blank and the tally (receive_tally.c) may follow it. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -162,8 +161,8 @@ static int take(struct receiver *receiver, struct stream_header header)
     Gabion__ChangeSnapshotRequest request =
         CHANGE_SNAPSHOT_REQUEST(.name = header.name, .origin = header.origin,
                                 .origin_ms = header.created_ms,
-                                .has_locks =
-                                    receive_copies_locks(receiver->config));
+                                .has_locks = receiver->config->lock_cap !=
+                                             RECEIVE_NO_LOCKS);
     int rc = receive_create_snapshot(receiver, &request, &snapshot);
 
     if (rc == 0 && !receive_is_exclusive(receiver)) {

@@ -7,7 +7,6 @@
 #include "cli/admin/volume.h"
 #include "cli/output/json.h"
 #include "common/config.h"
-#include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "common/text/size_text.h"
 
@@ -54,13 +53,6 @@ int command_prepare_receive(const struct command_run *run,
     config->progress = run->progress;
     if (command_parse_lock_cap(call, &config->lock_cap, run->msg) != 0) {
         return -EINVAL;
-    }
-    if (run->cluster.map->feature_level < FEATURE_LEVEL_HISTORY) {
-        errmsg_set(run->msg,
-                   "receiving needs snapshots, and so feature level %u: finish "
-                   "the upgrade of this cluster first",
-                   FEATURE_LEVEL_HISTORY);
-        return -EOPNOTSUPP;
     }
     rc =
         command_read_key(run, &ret_receiving->key_storage, &ret_receiving->key);
@@ -132,8 +124,7 @@ static int make_volume(const struct command_run *run,
     PROPERTY_ASSERT(VOLUME, SEND, COPY);
     receiving->config.root = directory->ino;
     fs_whole_refresh_map(receiving->config.client);
-    if (rc != -ENOTEMPTY && rc != -EOPNOTSUPP && rc != -EUSERS &&
-        rc != -EINVAL) {
+    if (rc != -ENOTEMPTY && rc != -EUSERS && rc != -EINVAL) {
         return rc;
     }
     (void)fputs("gabion: warning: unlike its original, ", stderr);

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "common/feature.h"
 #include "ctl/identity/client.h"
 #include "ctl/server/server_tasks.h"
 
@@ -108,12 +107,6 @@ static enum s3_error edit_bucket(struct s3_request *request,
         block_by_default(request, bucket);
     }
     bind_policy(request, edit, old_policy);
-    if (settings->object_lock != NULL &&
-        edit->apply->call.map->feature_level < FEATURE_LEVEL_RETENTION) {
-        return s3_fail(request, S3_NOT_IMPLEMENTED,
-                       "Object lock needs feature level %u.",
-                       FEATURE_LEVEL_RETENTION);
-    }
     if (settings->encrypts && !was_encrypting) {
         error = protection_admit_encryption(request);
     }

@@ -1,5 +1,3 @@
-/* The header follows the survey, because a stream has the lowest version that
- * holds its contents. Older releases can then read most streams. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -52,7 +50,6 @@ static struct stream_header make_header(const struct sender *sender)
     const struct send_config *config = sender->config;
     const Gabion__Snapshot *snapshot = config->snapshot;
     struct stream_header header = {
-        .version = sender->version,
         .origin = send_origin(snapshot, config->root),
         .created_ms = snapshot->origin_ms != 0 ? snapshot->origin_ms
                                                : snapshot->created_ms,
@@ -70,38 +67,16 @@ static struct stream_header make_header(const struct sender *sender)
     return header;
 }
 
-static int take_token(struct sender *sender)
+static int take_token(struct sender *sender, const struct stream_header *header)
 {
     const struct send_config *config = sender->config;
-    struct stream_header header = make_header(sender);
 
     if (config->resume != NULL) {
-        if (config->resume->origin != header.origin ||
-            config->resume->base_origin != header.base_origin) {
+        if (config->resume->origin != header->origin ||
+            config->resume->base_origin != header->base_origin) {
             return refuse_token(sender);
         }
         sender->start = config->resume->next;
-    }
-    return 0;
-}
-
-/* A continued stream has its header already. */
-static int write_header(struct sender *sender)
-{
-    struct stream_header header = make_header(sender);
-
-    if (sender->needs_version_3) {
-        header.version = STREAM_VERSION_FLAGS;
-    }
-    if (sender->config->mark == NULL) {
-        sender->version = header.version;
-        header.start = sender->start;
-        return stream_writer_header(sender->writer, &header);
-    }
-    if (header.version != sender->version) {
-        errmsg_set(sender->msg, "the unfinished stream is of an older release, "
-                                "and cannot hold all attributes");
-        return -ESTALE;
     }
     return 0;
 }
@@ -115,7 +90,6 @@ static int find_start(struct sender *sender)
     if (config->mark != NULL) {
         rc = stream_writer_continue(sender->writer, config->mark, numbering,
                                     &sender->start);
-        sender->version = stream_writer_version(sender->writer);
     } else if (config->resume != NULL && config->resume->numbering != 0 &&
                config->resume->numbering != numbering) {
         rc = refuse_token(sender);
@@ -149,7 +123,8 @@ static int check_plan(struct sender *sender)
 static int write_stream(struct sender *sender)
 {
     bool is_continued = sender->config->mark != NULL;
-    int rc = take_token(sender);
+    const struct stream_header header = make_header(sender);
+    int rc = take_token(sender, &header);
 
     if (rc == 0) {
         rc = send_plan(sender);
@@ -160,8 +135,11 @@ static int write_stream(struct sender *sender)
     if (rc == 0) {
         rc = send_survey(sender);
     }
-    if (rc == 0) {
-        rc = write_header(sender);
+    if (rc == 0 && !is_continued) {
+        struct stream_header first = header;
+
+        first.start = sender->start;
+        rc = stream_writer_header(sender->writer, &first);
     }
     if (rc == 0) {
         rc = check_plan(sender);
@@ -173,8 +151,6 @@ static int write_stream(struct sender *sender)
         rc = send_contents(sender);
     }
     if (rc == 0 && sender->config->is_stored) {
-        const struct stream_header header = make_header(sender);
-
         rc = stream_writer_spare(sender->writer, &header, &sender->plan);
     }
     return rc != 0 ? rc : stream_writer_end(sender->writer);
@@ -200,9 +176,6 @@ int send_stream(const struct send_config *config,
     if (rc != 0) {
         return rc;
     }
-    sender.version = bulk_has_level(config->client, SEND_LEVEL_VERSION_2)
-                         ? STREAM_VERSION_LOSSES
-                         : 1;
     rc = write_stream(&sender);
     if (rc != 0 && msg->text[0] == '\0') {
         errmsg_set(msg, "cannot send %s@%s: %s", config->path,

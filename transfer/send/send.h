@@ -2,15 +2,11 @@
  * reads from the cluster, with many requests in flight. */
 #pragma once
 
-#include "common/feature.h"
 #include "proto/snapshot.pb-c.h"
 
 #include "client/api/fs.h"
 #include "transfer/stream/meter.h"
 #include "transfer/stream/stream_token.h"
-
-/* A cluster below this feature level writes streams of version 1. */
-#define SEND_LEVEL_VERSION_2 FEATURE_LEVEL_REVOCATION
 
 /* All pointers are borrowed. Those from `base` on may be NULL. */
 struct send_config {
@@ -52,8 +48,8 @@ struct send_totals {
 /* The origin (stream.h) of the tree below `root` in a snapshot. */
 uint64_t send_origin(const Gabion__Snapshot *snapshot, uint64_t root);
 
-/* From SEND_LEVEL_VERSION_2, a file whose data is destroyed is no error. It is
- * printed to standard error and counted, and gets a STREAM_LOST.
+/* A file whose data is destroyed is no error. It is printed to standard error
+ * and counted, and gets a STREAM_LOST.
  *
  * Errors, described in `msg`: -ENOKEY there are encrypted files, and neither a
  * key nor `allows_plaintext`; -ESTALE a snapshot has been deleted, or `resume`

@@ -19,11 +19,6 @@
 #include "transfer/diff/diff.h"
 #include "transfer/send/send_impl.h"
 
-bool send_is_carrying(const struct sender *sender)
-{
-    return sender->version >= 2;
-}
-
 /* ------------------------------------------------------------------- nodes */
 
 /* When the direction changes, this cluster may have locks that it set after its
@@ -138,8 +133,7 @@ int send_add_locks(const struct sender *sender, struct diff *diff)
     struct tree located;
     int rc;
 
-    if (config->base == NULL || !config->snapshot->has_locks ||
-        !send_is_carrying(sender)) {
+    if (config->base == NULL || !config->snapshot->has_locks) {
         return 0;
     }
     rc = tree_init(&located, bulk_meta(config->client),
@@ -213,8 +207,7 @@ static int pack_root(const struct send_config *config,
                                 config->base->origin != 0 &&
                                 config->base->has_locks;
     carry_users_read(map, &arena, &carried);
-    if (carried.n_user > 0 &&
-        map->feature_level >= FEATURE_LEVEL_S3_IDENTITIES) {
+    if (carried.n_user > 0) {
         carried.identities = carry_identities_read(map, &arena);
     }
     if (config->authority != 0) {
@@ -244,7 +237,7 @@ int send_carried(const struct sender *sender,
     Gabion__Retention lock;
     uint32_t anchor;
 
-    if ((!is_root && info->retention == NULL) || !send_is_carrying(sender)) {
+    if (!is_root && info->retention == NULL) {
         return 0;
     }
     if (is_root) {

@@ -178,8 +178,7 @@ static int leave_out(struct sender *sender,
 
     errmsg_set(&why, "in %s@%s: %s (see gabion fsck)", config->path,
                config->snapshot->name, err_text(EIO));
-    if (sender->version < STREAM_VERSION_LOSSES ||
-        !S_ISREG(sender->plan.nodes[node].type)) {
+    if (!S_ISREG(sender->plan.nodes[node].type)) {
         errmsg_set(sender->msg, "cannot read %s %s",
                    stream_plan_path(&sender->plan, node, STREAM_GOAL).text,
                    why.text);

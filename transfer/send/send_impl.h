@@ -29,15 +29,13 @@ struct sender {
     const struct send_config *config; /* borrowed */
     struct errmsg *msg;               /* borrowed */
     struct stream_writer *writer;     /* owned */
-    uint32_t version;                 /* of the stream */
     uint64_t n_unreadable;
     struct stream_plan plan;
     struct send_inode *inodes; /* owned: one per node */
     size_t n_inodes;
     struct stream_position start;
     struct meter meter;
-    bool needs_version_3; /* set by send_survey() */
-    bool is_near;         /* the survey has seen a short round trip */
+    bool is_near; /* the survey has seen a short round trip */
 };
 
 /* send_plan.c: compare the snapshots, and make the nodes and names. */
@@ -61,9 +59,6 @@ MUST_CHECK int send_contents(struct sender *sender);
 /* ---------------------------------------------------------- send_carried.c */
 
 struct diff;
-
-/* Whether the stream has volumes and carried properties. */
-bool send_is_carrying(const struct sender *sender);
 
 /* Add the files whose locks must be sent to the diff, with all their names. */
 MUST_CHECK int send_add_locks(const struct sender *sender, struct diff *diff);

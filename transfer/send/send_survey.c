@@ -6,7 +6,6 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
-#include "cluster/meta/xattr_limits.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
@@ -60,8 +59,7 @@ static int note_attr_locked(struct survey *survey,
     inode->size = attr->size;
     node->rdev = attr->rdev;
     node->is_volume = (node->is_new || index == 0) && S_ISDIR(node->type) &&
-                      ino_realm(attr->parent) != ino_realm(attr->ino) &&
-                      send_is_carrying(sender);
+                      ino_realm(attr->parent) != ino_realm(attr->ino);
     node->is_encrypted = (attr->policy & POLICY_ENCRYPTED) != 0;
     sender->plan.has_encrypted_files |=
         node->is_encrypted && S_ISREG(node->type);
@@ -73,16 +71,6 @@ static int note_attr_locked(struct survey *survey,
         survey->detailed[survey->n_detailed++] = (uint32_t)index;
     }
     return rc;
-}
-
-/* In a stream, the birth time counts as an xattr. */
-static void note_version_locked(struct sender *sender,
-                                const Gabion__InodeInfo *info)
-{
-    sender->plan.has_many_xattrs |= info->n_xattrs > XATTRS_LEGACY_MAX;
-    sender->needs_version_3 |=
-        info->attr->file_flags != 0 ||
-        info->n_xattrs + (info->attr->birth_ns != 0) > XATTRS_LEGACY_MAX;
 }
 
 static int read_attrs(void *context, size_t first, size_t n)
@@ -108,9 +96,6 @@ static int read_attrs(void *context, size_t first, size_t n)
 
         rc = info->error != 0 ? -info->error
                               : note_attr_locked(survey, nodes[i], info->attr);
-        if (rc == 0) {
-            note_version_locked(survey->sender, info);
-        }
     }
     survey->sender->is_near |=
         inspection.n > 0 && clock_mono_ms() - start_ms < NEAR_MS;
@@ -252,7 +237,7 @@ int send_survey(struct sender *sender)
         rc = parallel_for_on(PARALLEL_READS, survey.n_detailed, read_details,
                              &survey);
     }
-    if (rc == 0 && sender->version >= STREAM_VERSION_LOSSES) {
+    if (rc == 0) {
         mark_whole(sender);
     }
     free(survey.detailed);

@@ -13,7 +13,7 @@
 #define RECORD_FILE_FLAGS_SHIFT 16
 
 #define RECORD_PLAN_HAS_ENCRYPTED   1u
-#define RECORD_PLAN_HAS_MANY_XATTRS 2u
+#define RECORD_PLAN_HAS_MANY_XATTRS 2u /* ignored */
 
 /* The values are stored. */
 enum record_tag {

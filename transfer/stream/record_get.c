@@ -182,7 +182,6 @@ int record_get_plan(struct record_input *input,
     flags =
         get_u32(input, RECORD_PLAN_HAS_ENCRYPTED | RECORD_PLAN_HAS_MANY_XATTRS);
     plan->has_encrypted_files = (flags & RECORD_PLAN_HAS_ENCRYPTED) != 0;
-    plan->has_many_xattrs = (flags & RECORD_PLAN_HAS_MANY_XATTRS) != 0;
     return 0;
 }
 

@@ -61,9 +61,7 @@ void record_put_header(struct stream_frame *frame,
     put_bytes(frame, wire_text(header->name));
     put_bytes(frame, wire_text(header->base_name));
     put_bytes(frame, wire_text(header->path));
-    if (header->version > 1) {
-        put_number(frame, header->version);
-    }
+    put_number(frame, header->version);
 }
 
 void record_put_node(struct stream_frame *frame, const struct stream_node *node)
@@ -107,8 +105,7 @@ void record_put_plan_end(struct stream_frame *frame,
     put_number(frame, plan->numbering);
     put_number(frame, plan->data_size);
     put_number(frame,
-               (plan->has_encrypted_files ? RECORD_PLAN_HAS_ENCRYPTED : 0u) |
-                   (plan->has_many_xattrs ? RECORD_PLAN_HAS_MANY_XATTRS : 0u));
+               plan->has_encrypted_files ? RECORD_PLAN_HAS_ENCRYPTED : 0u);
 }
 
 static void put_inode(struct stream_frame *frame,

@@ -23,10 +23,6 @@
 /* Adds STREAM_LOST, whole nodes, the spare, and the places of frames. */
 #define STREAM_VERSION_LOSSES 2u
 
-/* Adds the flags of chattr(1), and more than 256 xattrs. Only a stream that
- * needs one of them has this version. */
-#define STREAM_VERSION_FLAGS 3u
-
 #define STREAM_NAMES_MAX   (UINT32_C(1) << 30)
 #define STREAM_DEPTH_MAX   4096u /* of a directory; the root has 0 */
 #define STREAM_XATTRS_MAX  1024u
@@ -48,7 +44,7 @@ struct stream_header {
     uint64_t base_origin;         /* 0: a full stream */
     int64_t created_ms;           /* of the snapshot, in its first cluster */
     struct stream_position start; /* earlier contents are left out */
-    uint32_t version;             /* for a writer, 0 means STREAM_VERSION */
+    uint32_t version;             /* a writer sets this and the next */
     bool is_encrypted;
     char name[NAME_MAX + 1];
     char base_name[NAME_MAX + 1];
@@ -98,7 +94,6 @@ struct stream_plan {
     uint64_t numbering; /* equal in plans whose nodes are the same inodes */
     uint64_t data_size; /* of the file data from the header's `start` on */
     bool has_encrypted_files;
-    bool has_many_xattrs; /* a node has more than feature level 4 allows */
     struct stream_texts *texts; /* private */
 };
 

@@ -99,11 +99,6 @@ uint64_t stream_writer_size(const struct stream_writer *writer)
     return writer->size;
 }
 
-uint32_t stream_writer_version(const struct stream_writer *writer)
-{
-    return writer->version;
-}
-
 static int emit(struct stream_writer *writer,
                 const void *data,
                 size_t size,
@@ -137,13 +132,10 @@ static void label(const struct stream_writer *writer,
                   uint32_t place,
                   bool ends_node)
 {
-    if (writer->version >= STREAM_VERSION_LOSSES) {
-        head->place = htole32(place);
-        head->flags |= htole32((writer->is_in_spare ? FRAME_SPARE : 0u) |
-                               (ends_node ? FRAME_ENDS_NODE : 0u));
-        memcpy(head->seal.tag, writer->chain.header_digest,
-               sizeof head->seal.tag);
-    }
+    head->place = htole32(place);
+    head->flags |= htole32((writer->is_in_spare ? FRAME_SPARE : 0u) |
+                           (ends_node ? FRAME_ENDS_NODE : 0u));
+    memcpy(head->seal.tag, writer->chain.header_digest, sizeof head->seal.tag);
 }
 
 int stream_writer_put(struct stream_writer *writer,
@@ -214,7 +206,7 @@ int stream_writer_header(struct stream_writer *writer,
     int rc;
 
     assert(writer->chain.sequence == 0);
-    writer->version = header->version != 0 ? header->version : STREAM_VERSION;
+    writer->version = STREAM_VERSION;
     prefix[FRAME_MAGIC_SIZE] = (uint8_t)writer->version;
     rc = emit(writer, prefix, sizeof prefix, NULL);
     if (rc == 0) {
@@ -259,9 +251,6 @@ int stream_writer_spare(struct stream_writer *writer,
     uint64_t start = writer->size;
     int rc;
 
-    if (writer->version < STREAM_VERSION_LOSSES) {
-        return 0;
-    }
     writer->is_in_spare = true;
     record_put_raw(&frame, writer->chain.header_digest, STREAM_DIGEST_SIZE);
     writer->chain.has_key = false;
@@ -287,9 +276,11 @@ int stream_writer_continue(struct stream_writer *writer,
     int rc;
 
     if (encoding_from_hex(mark->text, sizeof bytes, (uint8_t *)&bytes) != 0 ||
-        bytes.version == 0 || le32toh(bytes.version) > STREAM_VERSION ||
+        le32toh(bytes.version) < STREAM_VERSION_LOSSES ||
+        le32toh(bytes.version) > STREAM_VERSION ||
         le64toh(bytes.numbering) != numbering) {
-        errmsg_set(writer->msg, "the unfinished stream is of other snapshots");
+        errmsg_set(writer->msg, "the unfinished stream is of other snapshots, "
+                                "or has another format");
         return -ESTALE;
     }
     writer->version = le32toh(bytes.version);

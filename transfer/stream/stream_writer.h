@@ -41,7 +41,8 @@ MUST_CHECK int stream_writer_plan(struct stream_writer *writer,
                                   const struct stream_plan *plan);
 
 /* Instead of writing a header and a plan, continue after a mark.
- * Errors: -ESTALE it is malformed, or of another numbering or key */
+ * Errors: -ESTALE it is malformed, of version 1, or of another numbering or key
+ */
 MUST_CHECK int stream_writer_continue(struct stream_writer *writer,
                                       const struct stream_mark *mark,
                                       uint64_t numbering,
@@ -52,14 +53,11 @@ MUST_CHECK int stream_writer_put(struct stream_writer *writer,
                                  struct stream_frame *frame,
                                  const struct stream_position *next);
 
-/* Write the spare after the contents, if the stream's version has one. */
+/* Write the spare after the contents. */
 MUST_CHECK int stream_writer_spare(struct stream_writer *writer,
                                    const struct stream_header *header,
                                    const struct stream_plan *plan);
 MUST_CHECK int stream_writer_end(struct stream_writer *writer);
-
-/* The version that the header or the mark has specified. */
-uint32_t stream_writer_version(const struct stream_writer *writer);
 
 /* The number of bytes passed to the sink. */
 uint64_t stream_writer_size(const struct stream_writer *writer);

@@ -1,5 +1,6 @@
 /* Damage at every byte of a stored stream, and skipping to its nodes. Each test
- * runs for both versions, with and without a key. */
+ * runs for version 1 and the present one, with and without a key. */
+#include <endian.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -7,6 +8,9 @@
 #include "common/mix64.h"
 #include "tests/lib/stream_memory.h"
 #include "tests/run_suite.h"
+
+#include "transfer/stream/frame.h"
+#include "transfer/stream/record.h"
 
 /* A file has two frames. After the prefix, the header and the plan, which are
  * at these indexes of stream_memory.ends, two frames make a part. */
@@ -26,6 +30,58 @@ static uint8_t byte_at(uint64_t seed, uint32_t node, uint64_t offset)
     return (uint8_t)mix64(seed << 32 | node << 16 | offset);
 }
 
+/* The product no longer writes version 1, whose frames have no labels. */
+static struct frame_chain old_chain;
+
+static void put_old(struct stream_frame *frame, uint32_t flags)
+{
+    const struct stream_sink sink = stream_memory_sink(&memory);
+    struct frame_head head = { .flags = htole32(flags) };
+
+    head.size = head.plain_size =
+        htole32((uint32_t)(frame->size - sizeof head));
+    ck_assert_int_eq(frame_seal(&old_chain, &head, frame->bytes + sizeof head),
+                     0);
+    memcpy(frame->bytes, &head, sizeof head);
+    ck_assert_int_eq(
+        sink.write(sink.context, frame->bytes, frame->size, NULL, &msg), 0);
+    stream_frame_clear(frame);
+}
+
+static void begin_old(struct stream_header header,
+                      const struct stream_plan *plan)
+{
+    const struct stream_sink sink = stream_memory_sink(&memory);
+    uint8_t prefix[FRAME_PREFIX_SIZE] = FRAME_MAGIC;
+    struct stream_frame frame = { 0 };
+
+    prefix[FRAME_MAGIC_SIZE] = 1;
+    ck_assert_int_eq(
+        sink.write(sink.context, prefix, sizeof prefix, NULL, &msg), 0);
+    old_chain = (struct frame_chain){ 0 };
+    header.is_encrypted = key != NULL;
+    record_put_header(&frame, &header);
+    frame.size--; /* the version */
+    put_old(&frame, 0);
+    ck_assert(key == NULL || frame_chain_set_key(&old_chain, key) == 0);
+    record_put_node(&frame, &plan->nodes[0]);
+    for (size_t i = 1; i <= N_FILES; i++) {
+        record_put_node(&frame, &plan->nodes[i]);
+        record_put_name(&frame, &plan->names[i - 1]);
+    }
+    record_put_plan_end(&frame, plan);
+    put_old(&frame, 0);
+}
+
+static void end_old(void)
+{
+    struct stream_frame frame = { 0 };
+
+    record_put_raw(&frame, "", 1);
+    frame.size--;
+    put_old(&frame, FRAME_LAST);
+}
+
 static void put_half(struct stream_writer *writer,
                      struct stream_frame *frame,
                      uint64_t seed,
@@ -41,20 +97,22 @@ static void put_half(struct stream_writer *writer,
     stream_frame_add(frame, &(struct stream_record){
                                 STREAM_DATA, at.node, .offset = at.offset,
                                 .length = sizeof data, .data = data });
-    ck_assert_int_eq(stream_writer_put(writer, frame, &next), 0);
+    if (version == 1) {
+        put_old(frame, 0);
+    } else {
+        ck_assert_int_eq(stream_writer_put(writer, frame, &next), 0);
+    }
 }
 
 static void write_stream(int variant, uint64_t seed)
 {
     static const char *const names[] = { NULL, "a", "b", "c" };
-    const struct stream_header header = { .origin = 1,
-                                          .name = "s",
-                                          .version = 1u + variant % 2 };
+    const struct stream_header header = { .origin = 1, .name = "s" };
     struct stream_frame frame = { 0 };
     struct stream_plan plan = { 0 };
     struct stream_writer *writer;
 
-    version = header.version;
+    version = variant % 2 == 0 ? 1 : STREAM_VERSION;
     key = variant / 2 > 0 ? &secret : NULL;
     memory.size = memory.n_ends = 0;
     for (uint32_t i = 0; i <= N_FILES; i++) {
@@ -67,9 +125,13 @@ static void write_stream(int variant, uint64_t seed)
         ck_assert(i == 0 || stream_plan_add_name(&plan, name) == 0);
     }
     ck_assert(stream_writer_new(stream_memory_sink(&memory), key, &writer,
-                                &msg) == 0 &&
-              stream_writer_header(writer, &header) == 0 &&
-              stream_writer_plan(writer, &plan) == 0);
+                                &msg) == 0);
+    if (version == 1) {
+        begin_old(header, &plan);
+    } else {
+        ck_assert(stream_writer_header(writer, &header) == 0 &&
+                  stream_writer_plan(writer, &plan) == 0);
+    }
     for (uint32_t i = 0; i <= N_FILES; i++) {
         stream_frame_add(
             &frame, &(struct stream_record){
@@ -80,8 +142,12 @@ static void write_stream(int variant, uint64_t seed)
                      (struct stream_position){ i, offset });
         }
     }
-    ck_assert(stream_writer_spare(writer, &header, &plan) == 0 &&
-              stream_writer_end(writer) == 0);
+    if (version == 1) {
+        end_old();
+    } else {
+        ck_assert(stream_writer_spare(writer, &header, &plan) == 0 &&
+                  stream_writer_end(writer) == 0);
+    }
     stream_writer_free(writer);
     stream_plan_close(&plan);
 }

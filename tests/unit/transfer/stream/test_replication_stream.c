@@ -345,6 +345,17 @@ START_TEST(another_writer_continues_after_a_mark)
 }
 END_TEST
 
+/* A mark begins with the version, in little-endian hexadecimal. */
+START_TEST(a_mark_of_version_2_is_continued_but_none_of_version_1)
+{
+    stream_example_write(&example, NULL, &memory);
+    memory.marks[DATA_FRAME].text[1] = '1';
+    ck_assert_int_eq(continue_with(NULL, 77), -ESTALE);
+    memory.marks[DATA_FRAME].text[1] = '2';
+    ck_assert_int_eq(continue_with(NULL, 77), 0);
+}
+END_TEST
+
 START_TEST(a_long_frame_is_compressed_if_a_part_of_it_shrinks)
 {
     static uint64_t words[1u << 17];
@@ -413,6 +424,7 @@ int main(void)
     tcase_add_test(tc, contents_must_match_the_plan);
     tcase_add_loop_test(tc, the_depth_is_limited, 0, 2);
     tcase_add_loop_test(tc, another_writer_continues_after_a_mark, 0, 2);
+    tcase_add_test(tc, a_mark_of_version_2_is_continued_but_none_of_version_1);
     tcase_add_test(tc, a_long_frame_is_compressed_if_a_part_of_it_shrinks);
     tcase_add_test(tc, a_mistyped_token_is_refused);
     tcase_add_test(tc, the_meter_shows_rate_and_time_left);
