@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <time.h>
 
 #include "common/config.h"
 #include "common/object/policy.h"
@@ -35,6 +36,24 @@ int argument_parse_seconds(const char *what,
         return -EINVAL;
     }
     return 0;
+}
+
+bool argument_is_date(const char *text, int64_t *ret_time_s)
+{
+    static const char *const formats[] = { "%F", "%FT%T", "%FT%TZ", "%F %T",
+                                           "%F %T UTC" };
+
+    for (size_t i = 0; i < sizeof formats / sizeof *formats; i++) {
+        struct tm date = { 0 };
+        const char *end = strptime(text, formats[i], &date);
+        int day = date.tm_mday;
+
+        *ret_time_s = timegm(&date);
+        if (end != NULL && *end == '\0' && date.tm_mday == day) {
+            return true;
+        }
+    }
+    return false;
 }
 
 int argument_parse_number(const char *what,

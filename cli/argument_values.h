@@ -30,6 +30,10 @@ MUST_CHECK int argument_parse_seconds(const char *what,
                                       uint32_t *ret_seconds,
                                       struct errmsg *msg);
 
+/* Whether the text is a date in UTC, with or without a time, and if so, set its
+ * seconds since the epoch. */
+bool argument_is_date(const char *text, int64_t *ret_time_s);
+
 /* Check the storage policy of a file. A tree_parse_fn. */
 MUST_CHECK int argument_check_policy(struct tree_call *call,
                                      const char *text,

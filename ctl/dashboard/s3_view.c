@@ -4,15 +4,11 @@
 #include <string.h>
 
 #include "cli/output/usage_text.h"
+#include "cluster/map/cluster_s3.h"
 #include "cluster/meta/ino.h"
 
 #define TIMEOUT_MS 2000
 #define ROWS_MAX   1000u
-
-static bool is_user(const struct cluster_client_entry *client)
-{
-    return !client->is_removed && client->s3.access_key[0] != '\0';
-}
 
 json_t *s3_view_users(const struct cluster_map *map)
 {
@@ -22,7 +18,7 @@ json_t *s3_view_users(const struct cluster_map *map)
         const struct cluster_restrictions *confines = &map->clients[i].confines;
         bool has_path = confines->number != 0 && confines->path[0] != '\0';
 
-        if (is_user(&map->clients[i])) {
+        if (cluster_s3_is_user(&map->clients[i])) {
             json_append(&users,
                         json_pack("{s:o, s:o, s:s}", "name",
                                   json_text(map->clients[i].name), "path",

@@ -90,22 +90,14 @@ static int parse_expiry(const char *text,
                         int64_t *ret_time_s,
                         struct errmsg *msg)
 {
-    static const char *const formats[] = { "%Y-%m-%d", "%Y-%m-%dT%H:%M:%SZ" };
     uint32_t duration_s;
 
     if (config_parse_seconds(text, 1, LIFE_S_MAX, &duration_s) == 0) {
         *ret_time_s = now_s + duration_s;
         return 0;
     }
-    for (size_t i = 0; i < sizeof formats / sizeof *formats; i++) {
-        struct tm date = { 0 };
-        const char *end = strptime(text, formats[i], &date);
-        int day = date.tm_mday;
-
-        *ret_time_s = timegm(&date);
-        if (end != NULL && *end == '\0' && date.tm_mday == day) {
-            return 0;
-        }
+    if (argument_is_date(text, ret_time_s)) {
+        return 0;
     }
     errmsg_set(msg,
                "invalid --expires '%s': expected a time up to 3650d, or a date "

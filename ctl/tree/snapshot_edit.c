@@ -8,6 +8,7 @@
 #include "cli/admin/snapshot_consent.h"
 #include "cli/admin/snapshot_options.h"
 #include "cli/admin/tree_path.h"
+#include "cli/argument_values.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "common/text/size_text.h"
@@ -353,18 +354,11 @@ int snapshot_run_release(const struct tree_call *call, struct errmsg *msg)
 
 static int parse_date(const char *text, int64_t *ret_ms, struct errmsg *msg)
 {
-    static const char *const formats[] = { "%F", "%FT%T", "%FT%TZ", "%F %T",
-                                           "%F %T UTC" };
+    int64_t time_s;
 
-    for (size_t i = 0; i < sizeof formats / sizeof *formats; i++) {
-        struct tm date = { 0 };
-        const char *end = strptime(text, formats[i], &date);
-        int day = date.tm_mday;
-
-        *ret_ms = (int64_t)timegm(&date) * 1000;
-        if (end != NULL && *end == '\0' && date.tm_mday == day) {
-            return 0;
-        }
+    if (argument_is_date(text, &time_s)) {
+        *ret_ms = time_s * 1000;
+        return 0;
     }
     errmsg_set(msg,
                "invalid --until '%s': expected a date such as 2031-12-31 or "
