@@ -14,11 +14,6 @@
 
 #define HELPER "/sbin/mount.gabion"
 
-/* Parts of the client's errors that `stable_device` may cause: this machine has
- * no loop device, or an overlapping mount lacks the option. */
-#define LOCAL_ERROR   "cannot mount on "
-#define SHARING_ERROR "the option 'stable_device' differs"
-
 /* Describe a failure by the text in the file. */
 static void read_error(int fd, struct errmsg *msg)
 {
@@ -51,6 +46,7 @@ static int run_quietly(const char *const *argv, struct errmsg *msg)
     return rc;
 }
 
+/* Errors: -EIO the mount has failed; -EBUSY it cannot be unmounted */
 static int try_once(const char *source,
                     const char *dir,
                     const char *options,
@@ -71,7 +67,7 @@ static int try_once(const char *source,
         errmsg_set(msg, "the trial mount does not work: %s", err_text(rc));
     }
     umount_rc = run_quietly(umount, rc == 0 ? msg : NULL);
-    return rc != 0 ? rc : umount_rc;
+    return rc == 0 && umount_rc != 0 ? -EBUSY : rc;
 }
 
 /* The identity gets a path without the user's text, in which a comma would
@@ -87,18 +83,21 @@ static int try_both(const char *source,
     const char *list = arena_printf(
         &arena, "identity=%s/identity.pem,%s%sretry=0", dir,
         options != NULL ? options : "", options != NULL ? "," : "");
+    const char *stable = arena_printf(&arena, "stable_device,%s", list);
     int rc = mkdir(mountpoint, 0700) == 0 ? 0 : -errno;
 
     if (rc != 0) {
         errmsg_set(msg, "cannot create %s: %s", mountpoint, err_text(rc));
     } else {
-        rc = try_once(source, mountpoint,
-                      arena_printf(&arena, "stable_device,%s", list), msg);
+        rc = try_once(source, mountpoint, stable, msg);
     }
     *ret_has_stable_device = rc == 0;
-    if (rc == -EIO && (strstr(msg->text, LOCAL_ERROR) != NULL ||
-                       strstr(msg->text, SHARING_ERROR) != NULL)) {
-        rc = try_once(source, mountpoint, list, msg);
+    /* This machine may have no loop device, or an overlapping mount may lack
+     * the option. A last try shows that the cause has not just passed. */
+    if (rc == -EIO && try_once(source, mountpoint, list, NULL) == 0) {
+        rc = try_once(source, mountpoint, stable, msg);
+        *ret_has_stable_device = rc == 0;
+        rc = rc == -EIO ? 0 : rc;
     }
     (void)rmdir(mountpoint);
     arena_close(&arena);
