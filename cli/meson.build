@@ -1,6 +1,7 @@
 cli_sources = files(
   'argument_values.c',
   'consent.c',
+  'failure.c',
   'fstab.c',
   'local_cluster.c',
   'local_mount.c',

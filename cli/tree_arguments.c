@@ -277,17 +277,16 @@ static int find_cluster(struct tree_call *call, struct errmsg *msg)
     return rc;
 }
 
-int tree_arguments_parse(const struct tree_group *const *groups,
-                         int argc,
-                         char *const *argv,
-                         struct tree_call *ret_call,
-                         struct errmsg *msg)
+static int parse_line(const struct tree_group *const *groups,
+                      int argc,
+                      char *const *argv,
+                      struct tree_call *ret_call,
+                      struct errmsg *msg)
 {
     const char *topic;
     int last;
     int rc;
 
-    *ret_call = (struct tree_call){ 0 };
     if (argc < 2) {
         return argument_refuse("missing command: see gabion --help", msg);
     }
@@ -310,4 +309,22 @@ int tree_arguments_parse(const struct tree_group *const *groups,
     }
     rc = parse_words(ret_call, argc - last, argv + last, msg);
     return rc == 0 ? find_cluster(ret_call, msg) : rc;
+}
+
+int tree_arguments_parse(const struct tree_group *const *groups,
+                         int argc,
+                         char *const *argv,
+                         struct tree_call *ret_call,
+                         struct errmsg *msg)
+{
+    int rc;
+
+    *ret_call = (struct tree_call){ 0 };
+    rc = parse_line(groups, argc, argv, ret_call, msg);
+    ret_call->is_parsed = rc == 0;
+    /* The error may precede the option that chooses its form. */
+    for (int i = 1; rc != 0 && i < argc && strcmp(argv[i], "--") != 0; i++) {
+        ret_call->json |= strcmp(argv[i], "--json") == 0;
+    }
+    return rc;
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/failure.h"
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/suggestion.h"
@@ -106,15 +107,27 @@ int tree_call_fail(const struct tree_call *call,
                    int rc,
                    const struct errmsg *msg)
 {
+    enum tree_exit status = TREE_EXIT_FAILURE;
+    struct errmsg why;
+
     assert(rc < 0);
-    (void)fprintf(stderr, "gabion: %s\n",
-                  msg->text[0] != '\0' ? msg->text : err_text(rc));
-    if (call == NULL ? rc != -EHOSTUNREACH
-                     : rc == -EINVAL && (call->flags & TREE_PRECHECKED) == 0) {
-        return TREE_EXIT_USAGE;
+    errmsg_set(&why, "%s", msg->text[0] != '\0' ? msg->text : err_text(rc));
+    if (call->is_parsed ? rc == -EINVAL && (call->flags & TREE_PRECHECKED) == 0
+                        : rc != -EHOSTUNREACH) {
+        status = TREE_EXIT_USAGE;
+        rc = -EINVAL;
+    } else if (rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
+        status = TREE_EXIT_CRITICAL;
+        rc = -EHOSTUNREACH;
+    } else if (rc == -EINVAL) {
+        rc = -EIO;
     }
-    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT ? TREE_EXIT_CRITICAL
-                                                   : TREE_EXIT_FAILURE;
+    if (call->json) {
+        failure_print(rc, why, stderr);
+    } else {
+        (void)fprintf(stderr, "gabion: %s\n", why.text);
+    }
+    return (int)status;
 }
 
 void tree_call_close(struct tree_call *call)

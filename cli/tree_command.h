@@ -107,6 +107,7 @@ struct tree_call {
     const char *values[TREE_OPTIONS_MAX]; /* see tree_call_option() */
     void *request; /* `request_size` bytes for parsed values, zeroed at first */
     bool json;
+    bool is_parsed; /* tree_arguments_parse() has succeeded */
 
     char **seeds; /* owned, with its strings: addresses of nodes */
     size_t n_seeds;
@@ -152,8 +153,8 @@ MUST_CHECK int tree_call_connect(const struct tree_call *call,
                                  struct errmsg *msg);
 
 /* Print the error `rc`, and return its exit status: 3 for -EINVAL, 2 for
- * -EHOSTUNREACH and -ETIMEDOUT, and 1 for others. `call` is NULL for an error
- * of parsing. */
+ * -EHOSTUNREACH and -ETIMEDOUT, and 1 for others. An error of parsing has 3,
+ * unless it is -EHOSTUNREACH. With --json, see cli/failure.h. */
 int tree_call_fail(const struct tree_call *call,
                    int rc,
                    const struct errmsg *msg);

@@ -144,19 +144,6 @@ static enum rpc_code code_of(int error)
     }
 }
 
-/* A message quotes a part of the request, which may end inside a character. */
-static void make_valid_utf8(char *text)
-{
-    while (*text != '\0') {
-        size_t size = utf8_char_size(text);
-
-        if (size == 0) {
-            *text++ = '?';
-        }
-        text += size;
-    }
-}
-
 static void serve(struct pool_job *link)
 {
     struct job *job = CONTAINER_OF(link, struct job, link);
@@ -168,7 +155,8 @@ static void serve(struct pool_job *link)
     call_init(&call, job->driver);
     reply = call_new_message(&call, method->rpc.reply_type);
     rc = method->handler(&call, rpc_request_message(job->request), reply);
-    make_valid_utf8(call.msg.text);
+    /* It quotes a part of the request, which may end inside a character. */
+    utf8_replace_invalid(call.msg.text);
     if (rc == 0) {
         rpc_reply(job->request, reply, NULL, 0, 0);
     } else {

@@ -140,7 +140,7 @@ int main(int argc, char **argv)
     raise_descriptor_limit();
     log_set_level(LOG_WARN);
     rc = tree_arguments_parse(groups, argc, argv, &call, &msg);
-    rc = rc == 0 ? dispatch(&call, argv) : tree_call_fail(NULL, rc, &msg);
+    rc = rc == 0 ? dispatch(&call, argv) : tree_call_fail(&call, rc, &msg);
     tree_call_close(&call);
     return rc;
 }

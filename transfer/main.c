@@ -132,7 +132,7 @@ int main(int argc, char **argv)
     static const struct tree_group *const groups[] = { &version_group,
                                                        COMMAND_TRANSFERS(GROUP)
                                                            NULL };
-    struct tree_call call = { 0 };
+    struct tree_call call = { .is_parsed = true };
     struct errmsg msg = { "" };
     int rc = 0;
 

@@ -40,3 +40,15 @@ bool utf8_is_valid(const char *text)
     }
     return *text == '\0';
 }
+
+void utf8_replace_invalid(char *text)
+{
+    while (*text != '\0') {
+        size_t size = utf8_char_size(text);
+
+        if (size == 0) {
+            *text++ = '?';
+        }
+        text += size;
+    }
+}

@@ -8,3 +8,6 @@
 size_t utf8_char_size(const char *text);
 
 bool utf8_is_valid(const char *text);
+
+/* Replace each byte that is not part of a valid character with '?'. */
+void utf8_replace_invalid(char *text);

@@ -11,28 +11,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "cli/failure.h"
 #include "common/fd_io.h"
 
 #define WORDS_MAX 12
-
-/* The exit codes of gabion(1). */
-#define EXIT_UNREACHABLE 2
-#define EXIT_USAGE       3
-
-/* All other failures have one exit code, so their messages tell them apart. The
- * tests in tests/csi depend on them. */
-static const struct {
-    const char *text;
-    int error;
-} reasons[] = {
-    { "disk quota exceeded", -EDQUOT },
-    { " has no quota", -ENODATA },
-    { " is held", -EBUSY },
-    { " is locked", -EBUSY },
-    { "cluster is full", -ENOSPC },
-    { " is reached: ", -ENOSPC }, /* a limit on snapshots */
-    { ", but only ", -EINVAL },   /* the nodes do not suffice for a policy */
-};
 
 /* Files in memory, because a pipe would end the command if the driver dies. */
 struct outputs {
@@ -91,10 +73,11 @@ static int spawn(const char *const *argv,
 /* The command's last line is its error. */
 static int describe_failure(struct call *call, int status, int errors)
 {
-    char text[sizeof call->msg.text];
+    char text[4 * sizeof call->msg.text];
     off_t start = lseek(errors, 0, SEEK_END) - (off_t)sizeof text + 1;
     ssize_t size = fd_pread_all(errors, text, sizeof text - 1, MAX(start, 0));
     const char *line;
+    int rc;
 
     if (!WIFEXITED(status) || size <= 0) {
         return CALL_FAIL(call, -EIO, "gabion has ended with the wait status %d",
@@ -102,19 +85,12 @@ static int describe_failure(struct call *call, int status, int errors)
     }
     text[size - 1] = '\0';
     line = strrchr(text, '\n');
-    errmsg_set(&call->msg, "%s", line != NULL ? line + 1 : text);
-    if (WEXITSTATUS(status) == EXIT_UNREACHABLE) {
-        return -EHOSTUNREACH;
+    rc = failure_parse(line != NULL ? line + 1 : text, &call->msg);
+    /* For the services, these would be statements about a volume. */
+    if (rc == -ENOENT || rc == -EEXIST) {
+        return rc == -ENOENT ? -ENODATA : -EIO;
     }
-    if (WEXITSTATUS(status) == EXIT_USAGE) {
-        return -EINVAL;
-    }
-    for (size_t i = 0; i < sizeof reasons / sizeof *reasons; i++) {
-        if (strstr(call->msg.text, reasons[i].text) != NULL) {
-            return reasons[i].error;
-        }
-    }
-    return -EIO;
+    return rc == -ERR_TOO_WIDE ? -EINVAL : rc;
 }
 
 static int parse_output(struct call *call, int fd, json_t **ret_output)
@@ -150,7 +126,7 @@ int tool_run(struct call *call, const char *const *words, json_t **ret_output)
     }
     argv[n++] = "--cluster";
     argv[n++] = call->hosts;
-    argv[n] = ret_output != NULL ? "--json" : NULL;
+    argv[n] = "--json";
     outputs.out = call_keep(call, memfd_create("stdout", MFD_CLOEXEC));
     outputs.err = call_keep(call, memfd_create("stderr", MFD_CLOEXEC));
     error = outputs.out < 0 || outputs.err < 0

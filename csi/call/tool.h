@@ -15,8 +15,8 @@
  * therefore waits until the command has ended.
  *
  * Errors: -EINVAL a usage error, or too few nodes for a policy; -EHOSTUNREACH;
- * -ENOSPC the cluster is full; -EDQUOT a copy exceeds a quota; -ENODATA there
- * is no such quota; -EBUSY a snapshot is held or locked; -EIO */
+ * -ENOSPC the cluster is full; -EDQUOT a quota or another limit is reached;
+ * -ENODATA an operand does not exist; -EPERM; -EACCES; -EIO */
 MUST_CHECK int tool_run(struct call *call,
                         const char *const *words,
                         json_t **ret_output);

@@ -128,7 +128,7 @@ int snapshots_take(struct call *call,
     if (rc == 0 && !parse(call, output, ret_snapshot)) {
         rc = CALL_FAIL(call, -EIO, "gabion has not described the snapshot");
     }
-    return rc;
+    return rc == -EDQUOT ? -ENOSPC : rc; /* there are too many */
 }
 
 int snapshots_delete(struct call *call, const char *id)
@@ -139,9 +139,10 @@ int snapshots_delete(struct call *call, const char *id)
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    return TOOL_RUN(call, "snapshot", "delete", operand_of(call, &snapshot),
-                    "--number",
-                    arena_printf(&call->arena, "%" PRId64, snapshot.number));
+    rc = TOOL_RUN(call, "snapshot", "delete", operand_of(call, &snapshot),
+                  "--number",
+                  arena_printf(&call->arena, "%" PRId64, snapshot.number));
+    return rc == -EPERM ? -EBUSY : rc; /* it is held or locked */
 }
 
 int snapshots_restore(struct call *call,

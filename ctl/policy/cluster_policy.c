@@ -195,12 +195,12 @@ int cluster_policy_set(const struct tree_call *call,
         /* The cluster checks its nodes and keys for the policy. */
         rc = CALL_ADMIT_POLICY(TO_PLANNER(call->rpc, call->map, msg), NULL,
                                .policy = walk.policy);
+        rc = rc == -ENOSPC ? -ERR_TOO_WIDE : rc;
     }
     if (rc == 0) {
         rc = change_tree(&walk, path);
     }
-    if (rc == 0 && walk.is_recursive &&
-        call->map->feature_level >= FEATURE_LEVEL_TRASH) {
+    if (rc == 0 && walk.is_recursive) {
         rc = trash_follow_policy_as(call, 0, msg);
     }
     cluster_policy_note_kept(walk.n_kept_encrypted);

@@ -14,9 +14,7 @@
 #include "cli/local_path.h"
 #include "cli/output/json.h"
 #include "cluster/meta/history_escape.h"
-#include "common/clock.h"
 #include "common/object/policy.h"
-#include "common/thread/backoff.h"
 #include "ctl/policy/cluster_policy.h"
 #include "ctl/tree/trash.h"
 
@@ -29,18 +27,9 @@
 #define S3_RESERVED "/.gabion-s3"
 #define S3_HISTORY  "/versions"
 
-/* The shards of an upgraded cluster reach its level within this time. */
-#define LEVEL_WAIT_MS  5000
-#define LEVEL_PAUSE_MS 200
-
-/* Whether `error` comes from a Gabion mount, not from another filesystem. */
-static bool lacks_level(const char *path, int error)
-{
-    return error == EOPNOTSUPP && getxattr(path, NAME, NULL, 0) > 0;
-}
-
-/* Describe a failure with the mount's own reason, or else with the errno. */
-static void explain(const char *path, int error, struct errmsg *msg)
+/* Describe a failure with the mount's own reason, or else with the errno.
+ * Returns the command's error. */
+static int explain(const char *path, int error, struct errmsg *msg)
 {
     struct errmsg reason = { "" };
     ssize_t length =
@@ -49,12 +38,9 @@ static void explain(const char *path, int error, struct errmsg *msg)
     if (length > 0) {
         reason.text[length] = '\0';
         errmsg_set(msg, "%s", reason.text);
-    } else if (lacks_level(path, error)) {
-        errmsg_set(msg,
-                   "%s: the cluster has not reached the feature level for this "
-                   "policy: upgrade and start all nodes, then try again",
-                   path);
-    } else if (error == ENOSPC) {
+        return error == ENOSPC ? -ERR_TOO_WIDE : -error;
+    }
+    if (error == ENOSPC) {
         errmsg_set(msg,
                    "%s: no space for this policy, which also applies to the "
                    "file's preallocated ranges: see gabion df",
@@ -67,6 +53,7 @@ static void explain(const char *path, int error, struct errmsg *msg)
                                     "policy, and not under S3 object lock"
                                   : err_text(error));
     }
+    return -error;
 }
 
 /* Get the policy of a file or directory on a mount.
@@ -81,10 +68,7 @@ static int path_policy_get(const char *path,
     if (getxattr(path, NAME, ret_texts->policy, POLICY_TEXT_SIZE - 1) < 0 ||
         (getxattr(path, STORED, ret_texts->stored, POLICY_TEXT_SIZE - 1) < 0 &&
          errno != ENODATA && errno != EOPNOTSUPP)) {
-        int error = errno;
-
-        explain(path, error, msg);
-        return -error;
+        return explain(path, errno, msg);
     }
     return 0;
 }
@@ -97,18 +81,10 @@ static int set_one(const char *path,
 {
     const char *name =
         decrypts && getxattr(path, DECRYPT, NULL, 0) > 0 ? DECRYPT : NAME;
-    struct backoff backoff =
-        backoff_until(clock_mono_ms() + LEVEL_WAIT_MS, LEVEL_PAUSE_MS);
 
-    while (setxattr(path, name, policy, strlen(policy), 0) != 0) {
-        int error = errno;
-
-        explain(path, error, msg);
-        if (!lacks_level(path, error) || backoff_wait(&backoff) != 0) {
-            return -error;
-        }
-    }
-    return 0;
+    return setxattr(path, name, policy, strlen(policy), 0) == 0
+               ? 0
+               : explain(path, errno, msg);
 }
 
 static bool encrypts(const char *policy)
@@ -146,9 +122,7 @@ static int grant(const char *path, struct wish *wish, struct errmsg *msg)
 
     if (wish->encrypted != NULL &&
         getxattr(path, NAME, old, sizeof old - 1) < 0) {
-        rc = -errno;
-        explain(path, -rc, msg);
-        return rc;
+        return explain(path, errno, msg);
     }
     keeps = encrypts(old);
     rc = set_one(path, keeps ? wish->encrypted : wish->policy, wish->decrypts,
@@ -195,8 +169,7 @@ static int set_below(FTS *tree,
         int rc = 0;
 
         if (entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR) {
-            rc = -entry->fts_errno;
-            explain(entry->fts_path, entry->fts_errno, msg);
+            rc = explain(entry->fts_path, entry->fts_errno, msg);
         } else if (entry->fts_level > 0 && is_selected(selection, entry)) {
             rc = grant(entry->fts_path, wish, msg);
         }

@@ -49,7 +49,23 @@ expect_error "is invalid" gabion quota set /files --bytes 0
 expect_error "is invalid" gabion quota set /files --files 1x
 expect_error "either a directory" gabion quota set /files --user 1 --files 1
 expect_error "has no user" gabion quota set --user no-such-user --files 1
-expect_error "has no quota" gabion quota remove /
+expect_error "gabion: directory / has no quota" gabion quota remove /
+
+echo "errors for programs"
+# fails_with STATUS CODE ARGUMENT...: all that the command prints is valid JSON with a message
+fails_with() {
+    local status=0
+    gabion "${@:3}" --json >"$work/out" 2>"$work/error" || status=$?
+    [ "$status" = "$1" ] && [ ! -s "$work/out" ] && python3 -c 'import json, sys; r = json.load(sys.stdin)
+sys.exit(r["error"] != sys.argv[1] or not r["message"].encode())' "$2" <"$work/error" ||
+        fail "'${*:3}' has the status $status, and says: $(cat "$work/out" "$work/error")"
+}
+fails_with 1 not_found quota remove /
+fails_with 1 not_found snapshot restore $'/"\xff@none' /copy
+fails_with 1 too_few_nodes policy /files ec:16+8
+fails_with 1 too_few_nodes policy "$mnt/files" ec:16+8
+fails_with 3 usage quota set /files --bytes 0
+fails_with 3 usage quota --no-such-option
 
 echo "system calls"
 python3 "$here/quotas.py" calls "$mnt"
@@ -75,6 +91,7 @@ expect_error "the destination has no room for 3.00 MiB" gabion snapshot restore 
 expect_error "group 4002 has no room" gabion snapshot restore /team@copied /team2
 gabion snapshot restore /bytes/again@copied /copies/exact
 expect_error "quota exceeded" gabion snapshot restore /files/1/file@copied /copies/more
+fails_with 1 over_limit snapshot restore /files/1/file@copied /copies/more
 [ "$(ls -A "$mnt/copies")" = exact ] || fail "a refused restore has left files"
 gabion quota remove /copies
 wait_until 60 shows 'r["bytes"] == (1 << 20) + '$(($(getconf PAGESIZE) - 1)) du /mapped || fail "$(gabion du --json /mapped)"
