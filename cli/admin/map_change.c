@@ -191,25 +191,10 @@ struct stub_route to_planner(struct leader_call *call)
     return (struct stub_route){ send_to_planner, call, 0 };
 }
 
-int map_change_check_level(const struct cluster_map *map, struct errmsg *msg)
-{
-    if (map->feature_level < FEATURE_LEVEL_ADMINISTRATION) {
-        errmsg_set(msg,
-                   "this command needs feature level %u, which the cluster "
-                   "reaches once all its nodes are upgraded and running",
-                   FEATURE_LEVEL_ADMINISTRATION);
-        return -EOPNOTSUPP;
-    }
-    return 0;
-}
-
 int map_change_administer(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           Gabion__AdministerRequest *request,
                           struct errmsg *msg)
 {
-    int rc = map_change_check_level(map, msg);
-
-    return rc != 0 ? rc
-                   : call_administer(TO_PLANNER(rpc, map, msg), request, NULL);
+    return call_administer(TO_PLANNER(rpc, map, msg), request, NULL);
 }

@@ -17,13 +17,7 @@ struct stub_route to_planner(struct leader_call *call);
  * a phrase such as "list the mounts". */
 void map_change_explain(int rc, const char *action, struct errmsg *msg);
 
-/* Check that all nodes support Administer and ListMounts.
- * Errors: -EOPNOTSUPP, described in `msg` */
-MUST_CHECK int map_change_check_level(const struct cluster_map *map,
-                                      struct errmsg *msg);
-
-/* Send the request to the leader of shard 0.
- * Errors: those of map_change_check_level() and to_planner() */
+/* Send the request to the leader of shard 0. Errors: those of to_planner() */
 MUST_CHECK int map_change_administer(struct rpc_client *rpc,
                                      const struct cluster_map *map,
                                      Gabion__AdministerRequest *request,

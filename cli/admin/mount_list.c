@@ -47,15 +47,11 @@ static int fetch(struct rpc_client *rpc,
     struct stub_route leader = TO_LEADER(rpc, map, .deadline_ms = deadline_ms,
                                          .replier = &replier, .msg = msg);
     Gabion__ListMountsReply *list;
-    int rc = map_change_check_level(map, msg);
+    int rc = call_list_mounts(
+        leader, &LIST_MOUNTS_REQUEST(.lists_dormant = lists_dormant), &list);
 
-    if (rc == 0) {
-        rc = call_list_mounts(
-            leader, &LIST_MOUNTS_REQUEST(.lists_dormant = lists_dormant),
-            &list);
-        if (replier == 0) {
-            map_change_explain(rc, "list the mounts", msg);
-        }
+    if (replier == 0) {
+        map_change_explain(rc, "list the mounts", msg);
     }
     if (rc != 0) {
         return rc;

@@ -17,8 +17,7 @@
  * gabion__list_mounts_reply__free_unpacked().
  *
  * Errors, described in `msg`: -EHOSTUNREACH shard 0 has no leader; -EACCES the
- * caller is not an administrator; -EOPNOTSUPP the feature level is below 2;
- * -ENOMEM, -EIO */
+ * caller is not an administrator; -ENOMEM, -EIO */
 MUST_CHECK int mount_list_fetch(struct rpc_client *rpc,
                                 const struct cluster_map *map,
                                 int64_t deadline_ms,

@@ -40,7 +40,7 @@ int newest_map(struct rpc_client *rpc, struct cluster_map **map)
 int newest_map_await_level(struct rpc_client *rpc, struct cluster_map **map)
 {
     struct backoff backoff = backoff_until(clock_mono_ms() + RISE_MS, PAUSE_MS);
-    bool is_new = (*map)->feature_level < FEATURE_LEVEL_HISTORY;
+    bool is_new = (*map)->feature_level < FEATURE_LEVEL_FLOOR;
     int rc = 0;
 
     while (rc == 0 && is_new && (*map)->feature_level < FEATURE_LEVEL_MAX &&
@@ -71,8 +71,7 @@ bool newest_map_await_moves(struct rpc_client *rpc,
 {
     struct backoff backoff;
 
-    if ((*map)->feature_level < FEATURE_LEVEL_COHERENCE ||
-        newest_map(rpc, map) != 0 || (*map)->has_manual_slots) {
+    if (newest_map(rpc, map) != 0 || (*map)->has_manual_slots) {
         return false;
     }
     if (*deadline_ms == 0) {

@@ -10,8 +10,8 @@
  * unchanged. Errors: -ENOMEM */
 MUST_CHECK int newest_map(struct rpc_client *rpc, struct cluster_map **map);
 
-/* If the map's level has no snapshots, wait a few seconds for a cluster that is
- * forming, or whose last node has just been upgraded. Errors: -ENOMEM */
+/* If the cluster is still forming, wait a few seconds for it to reach its
+ * feature level. Errors: -ENOMEM */
 MUST_CHECK int newest_map_await_level(struct rpc_client *rpc,
                                       struct cluster_map **map);
 

@@ -2,13 +2,11 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "cli/admin/map_change.h"
 #include "cluster/map/cluster_revoked.h"
-#include "common/feature.h"
 
 Gabion__S3Identity *s3_identity_copy(struct arena *arena,
                                      const struct cluster_client_entry *client)
@@ -229,11 +227,10 @@ static const Gabion__S3Key *find_unrestricted(
     return NULL;
 }
 
-/* An S3User with the buffers that it may point to. */
+/* An S3User with the buffer that it may point to. */
 struct stored_user {
     Gabion__S3User user;
-    char placeholder[ACCESS_KEY_ID_SIZE];
-    uint8_t no_secret[ACCESS_KEY_SEALED_SIZE];
+    char id[ACCESS_KEY_ID_SIZE]; /* if no key is unrestricted */
 };
 
 /* Choose the form that cluster/map/cluster_s3.h describes.
@@ -243,7 +240,6 @@ static int encode(Gabion__S3Identity *identity, struct stored_user *ret_stored)
     const Gabion__S3Key *key = find_unrestricted(identity);
     Gabion__S3User *user = &ret_stored->user;
 
-    memset(ret_stored, 0, sizeof *ret_stored);
     gabion__s3_user__init(user);
     if (key == NULL || identity->n_key > 1 || identity->n_web > 0 ||
         identity->source != 0) {
@@ -259,29 +255,8 @@ static int encode(Gabion__S3Identity *identity, struct stored_user *ret_stored)
         user->sealed_secret = key->sealed_secret;
         return 0;
     }
-    user->access_key = user->imported_key = ret_stored->placeholder;
-    user->sealed_secret = (ProtobufCBinaryData){ sizeof ret_stored->no_secret,
-                                                 ret_stored->no_secret };
-    return access_key_generate_id(ret_stored->placeholder);
-}
-
-static int check_level(const struct cluster_map *map,
-                       const Gabion__S3User *user,
-                       struct errmsg *msg)
-{
-    bool is_plain = user->identity == NULL;
-    uint32_t level =
-        is_plain ? FEATURE_LEVEL_IMPORTED_KEYS : FEATURE_LEVEL_S3_IDENTITIES;
-
-    if ((is_plain && user->imported_key[0] == '\0') ||
-        map->feature_level >= level) {
-        return 0;
-    }
-    errmsg_set(msg, "%s feature level %" PRIu32 ": upgrade and start all nodes",
-               is_plain ? "importing a key pair needs"
-                        : "policies, further keys and web identities need",
-               level);
-    return -EOPNOTSUPP;
+    user->access_key = ret_stored->id;
+    return access_key_generate_id(ret_stored->id);
 }
 
 static int check_owners(const struct cluster_map *map,
@@ -319,10 +294,7 @@ static int prepare(const struct cluster_map *map,
         errmsg_set(msg, "cannot generate random bytes: %s", err_text(rc));
         return rc;
     }
-    rc = check_level(map, &ret_stored->user, msg);
-    if (rc == 0) {
-        rc = cluster_s3_validate(name, &ret_stored->user, msg);
-    }
+    rc = cluster_s3_validate(name, &ret_stored->user, msg);
     return rc == 0 ? check_owners(map, name, identity, msg) : rc;
 }
 

@@ -66,8 +66,8 @@ bool s3_identity_is_equal(const Gabion__S3Identity *a,
 
 /* Check that the cluster can store `identity` for the user called `name`.
  *
- * Errors, described in `msg`: -EOPNOTSUPP the feature level is too low; -EEXIST
- * another user has one of the keys; -EINVAL a limit is exceeded */
+ * Errors, described in `msg`: -EEXIST another user has one of the keys; -EINVAL
+ * a limit is exceeded */
 MUST_CHECK int s3_identity_check(const struct cluster_map *map,
                                  const char *name,
                                  Gabion__S3Identity *identity,

@@ -6,16 +6,9 @@
 
 #include "cli/admin/newest_map.h"
 #include "cluster/meta/ino.h"
-#include "common/clock.h"
 #include "common/crypto/sealed_master.h"
-#include "common/feature.h"
-#include "common/thread/backoff.h"
 
 #include "client/bulk/light_client.h"
-
-/* An upgraded cluster reaches its level shortly after its nodes start. */
-#define LEVEL_WAIT_MS 10000
-#define PAUSE_MS      100
 
 int s3_inspect(const struct tree_call *call,
                uint64_t ino,
@@ -105,31 +98,14 @@ int s3_master_prepare(struct tree_call *call,
                       struct access_key_master *ret_master,
                       struct errmsg *msg)
 {
-    struct backoff backoff =
-        backoff_until(clock_mono_ms() + LEVEL_WAIT_MS, PAUSE_MS);
+    int rc = s3_master_read(call, ret_master, msg);
 
-    while (true) {
-        int rc = -EOPNOTSUPP;
-
-        if (call->map->feature_level >= FEATURE_LEVEL_WHOLE_FILES) {
+    if (rc == -ENOKEY) {
+        rc = create_master(call, msg);
+        if (rc == 0 || rc == -EUCLEAN) {
             rc = s3_master_read(call, ret_master, msg);
         }
-        if (rc == -ENOKEY) {
-            rc = create_master(call, msg);
-            if (rc == 0 || rc == -EUCLEAN) {
-                rc = s3_master_read(call, ret_master, msg);
-            }
-        }
-        if (rc != -EOPNOTSUPP) {
-            return rc;
-        }
-        if (backoff_wait(&backoff) != 0 ||
-            newest_map(call->rpc, &call->map) != 0) {
-            errmsg_set(msg,
-                       "S3 users need feature level %u, but the cluster is at "
-                       "level %" PRIu32 ": upgrade and start all nodes",
-                       FEATURE_LEVEL_WHOLE_FILES, call->map->feature_level);
-            return rc;
-        }
     }
+    /* The cluster may have formed meanwhile. Its level decides on new users. */
+    return rc != 0 ? rc : newest_map_await_level(call->rpc, &call->map);
 }

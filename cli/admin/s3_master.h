@@ -21,9 +21,8 @@ MUST_CHECK int s3_master_read(const struct tree_call *call,
                               struct access_key_master *ret_master,
                               struct errmsg *msg);
 
-/* Wait until the cluster supports S3 users, and read its master secret, which
- * the first caller creates. `call->map` must be a reference of the caller's
- * own, and may be replaced. Errors: -EOPNOTSUPP */
+/* Read the master secret, which the first caller creates. `call->map` must be a
+ * reference of the caller's own, and may be replaced. */
 MUST_CHECK int s3_master_prepare(struct tree_call *call,
                                  struct access_key_master *ret_master,
                                  struct errmsg *msg);

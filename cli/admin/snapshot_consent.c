@@ -6,7 +6,6 @@
 #include "cli/consent.h"
 #include "cluster/meta/grace.h"
 #include "cluster/snapshot/snapshot_series.h"
-#include "common/feature.h"
 
 /* The snapshots that a change of a schedule costs. */
 struct loss {
@@ -62,13 +61,11 @@ static int confirm_loss(const struct tree_call *call,
     }
     errmsg_set(&warning,
                "these rules replace all earlier ones, and delete %zu "
-               "snapshot%s early, from %s to %s. %s",
+               "snapshot%s early, from %s to %s. Set longer ones within "
+               "a day to take this back",
                loss.n, loss.n == 1 ? "" : "s",
                snapshot_time_text(loss.oldest_ms).text,
-               snapshot_time_text(loss.newest_ms).text,
-               call->map->feature_level >= FEATURE_LEVEL_REVOCATION
-                   ? "Set longer ones within a day to take this back"
-                   : "Until all nodes are upgraded, that may happen at once");
+               snapshot_time_text(loss.newest_ms).text);
     return consent_ask(warning.text, tree_call_option(call, "yes") != NULL,
                        msg);
 }

@@ -7,29 +7,19 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/trash_key.h"
 #include "common/array.h"
-#include "common/clock.h"
-#include "common/thread/backoff.h"
 
-#define POLL_MS 50
-
-/* A shard migrates a moment after the map has reached the feature level, or
- * after the shard has been added. */
-static int send_when_migrated(struct stub_route route,
-                              const struct rpc_method *method,
-                              ProtobufCMessage *request,
-                              ProtobufCMessage **ret_reply)
+static int send_to_shard(struct stub_route route,
+                         const struct rpc_method *method,
+                         ProtobufCMessage *request,
+                         ProtobufCMessage **ret_reply)
 {
-    struct backoff backoff =
-        backoff_until(clock_mono_ms() + ROUTE_COMMAND_MS, POLL_MS);
     const struct trash_view *view = route.context;
     int rc;
 
     route = TO_SHARD(view->call->rpc, view->client.map, (uint32_t)route.target,
                      view->msg);
-    do {
-        view->msg->text[0] = '\0';
-        rc = route.send(route, method, request, ret_reply);
-    } while (rc == -EOPNOTSUPP && backoff_wait(&backoff) == 0);
+    view->msg->text[0] = '\0';
+    rc = route.send(route, method, request, ret_reply);
     if (rc == -EACCES && method == &rpc_meta_trash) {
         errmsg_set(view->msg, "only administrators may change the rules of the "
                               "trash, or delete its entries");
@@ -39,7 +29,7 @@ static int send_when_migrated(struct stub_route route,
 
 static struct stub_route to_trash(struct trash_view *view, uint32_t shard)
 {
-    return (struct stub_route){ send_when_migrated, view, shard };
+    return (struct stub_route){ send_to_shard, view, shard };
 }
 
 static int send_to_inode(struct stub_route route,

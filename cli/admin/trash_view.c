@@ -15,7 +15,6 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/config.h"
-#include "common/feature.h"
 #include "common/sorted.h"
 #include "common/text/path.h"
 #include "common/thread/backoff.h"
@@ -499,12 +498,6 @@ int trash_view_open(struct trash_view *view,
     if (parse_age(view, "since", clock_real_ns(), &view->since_ns) != 0 ||
         parse_age(view, "before", clock_real_ns(), &view->before_ns) != 0) {
         return -EINVAL;
-    }
-    if (call->map->feature_level < FEATURE_LEVEL_TRASH) {
-        errmsg_set(msg,
-                   "the trash needs feature level %u: upgrade all nodes first",
-                   FEATURE_LEVEL_TRASH);
-        return -EOPNOTSUPP;
     }
     rc = flush_mounts(call, msg);
     if (rc == 0) {

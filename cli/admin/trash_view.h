@@ -46,7 +46,7 @@ void trash_view_init(struct trash_view *view,
 
 /* Check the command's options and find its path, which need not exist. Close
  * the view also after an error.
- * Errors: -EINVAL; -EOPNOTSUPP; those of tree_path_find() */
+ * Errors: -EINVAL; those of tree_path_find() */
 MUST_CHECK int trash_view_open(struct trash_view *view,
                                const struct tree_call *call,
                                struct errmsg *msg);

@@ -1,7 +1,6 @@
 /* The cluster map records a realm in the entry of the client for which it was
  * created, also after that client has been removed. A volume is therefore
- * created for a client that gets no certificate and is removed at once. Mounts
- * of all releases understand that. */
+ * created for a client that gets no certificate and is removed at once. */
 #include "cli/admin/volume.h"
 
 #include <errno.h>

@@ -113,10 +113,7 @@ json_t *usage_directory_json(const char *path, struct quota_amount used)
 
 int usage_describe_error(int rc, struct errmsg *msg)
 {
-    if (rc == -EOPNOTSUPP) {
-        errmsg_set(msg, "usage and quotas need feature level 3: upgrade all "
-                        "nodes, and see gabion status");
-    } else if (rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
+    if (rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
         errmsg_set(msg, "a metadata shard has no leader: see gabion status");
     } else if (rc == -ERR_SLOT_MOVED) {
         errmsg_set(msg, "a move of slots does not finish: see gabion status");

@@ -10,7 +10,6 @@
 #include "cli/help_options.h"
 #include "cli/local_path.h"
 #include "cluster/calls/hold_client.h"
-#include "common/feature.h"
 #include "ctl/util/program.h"
 
 /* clang-format off */
@@ -97,12 +96,10 @@ static int take_backup(const struct tree_call *call, struct errmsg *msg)
 static int release_backups(const struct tree_call *call, struct errmsg *msg)
 {
     Gabion__ChangeHold change = GABION__CHANGE_HOLD__INIT;
-    int rc = 0;
+    int rc;
 
     change.action = GABION__HOLD_ACTION__HOLD_END_ALL;
-    if (call->map->feature_level >= FEATURE_LEVEL_HOLDS) {
-        rc = hold_client_change(call->rpc, call->map, &change, msg);
-    }
+    rc = hold_client_change(call->rpc, call->map, &change, msg);
     if (rc == 0) {
         (void)puts("the cluster no longer keeps data for existing backups: "
                    "take a new one soon");

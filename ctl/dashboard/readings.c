@@ -217,11 +217,7 @@ static json_t *read_accounts(struct query *query)
         clock_mono_ms() +
         MAX(ACCOUNTS_PAUSE_MS,
             ACCOUNTS_PAUSE_FACTOR * (clock_mono_ms() - begin_ms));
-    if (rc == -EOPNOTSUPP) {
-        errmsg_set(&query->failure, "the nodes have yet to be upgraded");
-    } else {
-        (void)usage_describe_error(rc, &query->failure);
-    }
+    (void)usage_describe_error(rc, &query->failure);
     cache->accounts_failure = query->failure;
     if (rc != 0) {
         return NULL;

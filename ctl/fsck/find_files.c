@@ -10,7 +10,6 @@
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/validate/validate.h"
 #include "common/array.h"
-#include "common/feature.h"
 #include "common/sorted.h"
 
 #include "client/bulk/light_client.h"
@@ -551,10 +550,8 @@ int find_files(struct rpc_client *rpc,
     SORT(objects, n_objects, by_id);
     find_all_extents(&finder, objects, n_objects);
     name_files(&finder, FILESYSTEM_ROOT, strdup(""));
-    if (map->feature_level >= FEATURE_LEVEL_HISTORY) {
-        finder.in_history = true;
-        find_all_extents(&finder, objects, n_objects);
-    }
+    finder.in_history = true;
+    find_all_extents(&finder, objects, n_objects);
     if (finder.n_kept > 0) {
         record_error(&finder, name_snapshots(&finder, ret_files));
     }

@@ -61,8 +61,7 @@ int object_states_query(const struct object_states *query, struct errmsg *msg)
         object->is_referenced = reply->verdict[i] <= OBJECT_MISPLACED;
         object->is_marked = reply->verdict[i] == OBJECT_MISPLACED;
         if (query->checks_loans) {
-            object->is_lent = i < reply->n_is_lent ? reply->is_lent[i] != 0
-                                                   : object->is_referenced;
+            object->is_lent = i >= reply->n_is_lent || reply->is_lent[i] != 0;
         }
     }
     gabion__judge_objects_reply__free_unpacked(reply, NULL);

@@ -19,8 +19,7 @@ struct object_states {
 };
 
 /* Set each object's `is_marked`, and `is_referenced` to whether it is live in
- * the shard. With `checks_loans`, also set `is_lent`. An owner of release 0.3
- * or older is assumed to have lent its live objects.
+ * the shard. With `checks_loans`, also set `is_lent`.
  *
  * Errors, described in `msg`: -EPROTO; those of to_shard() */
 MUST_CHECK int object_states_query(const struct object_states *query,

@@ -1,8 +1,8 @@
 /* `gabion identity`: issuing identities, and listing those of administrators
  * and gateways in the cluster map.
  *
- * Errors are described in `msg`. Each subcommand can fail with -EOPNOTSUPP if
- * the feature level is too low, and with -EACCES if a client runs it. */
+ * Errors are described in `msg`. Each subcommand can fail with -EACCES if a
+ * client runs it. */
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
@@ -18,7 +18,6 @@
 #include "cli/output/json.h"
 #include "cluster/map/cluster_admins.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/thread/backoff.h"
 #include "common/tls/identity.h"
 #include "ctl/cluster/create.h"
@@ -61,12 +60,10 @@ static const struct cluster_admin *find_own(const struct view *view)
                                view->own.certificate.serial);
 }
 
-/* An upgraded cluster reaches its level, and an identity is listed after its
- * first use, with a short delay. */
+/* An identity is listed shortly after its first use. */
 static bool is_complete(const struct view *view)
 {
-    return view->map->feature_level >= FEATURE_LEVEL_REVOCATION &&
-           (view->own.name[0] == '\0' || find_own(view) != NULL);
+    return view->own.name[0] == '\0' || find_own(view) != NULL;
 }
 
 static int fill_view(const struct tree_call *call,
@@ -86,13 +83,6 @@ static int fill_view(const struct tree_call *call,
     }
     while (rc == 0 && !is_complete(view) && backoff_wait(&backoff) == 0) {
         rc = newest_map(call->rpc, &view->map);
-    }
-    if (rc == 0 && view->map->feature_level < FEATURE_LEVEL_REVOCATION) {
-        errmsg_set(msg,
-                   "this command needs feature level %u, which the cluster "
-                   "reaches once all its nodes are upgraded and running",
-                   FEATURE_LEVEL_REVOCATION);
-        rc = -EOPNOTSUPP;
     }
     return rc;
 }
@@ -347,8 +337,7 @@ static void try_add(const struct tree_call *call)
     if (call->n_seeds > 0 &&
         (read_admin(call->operands[1], &admin, &ignored) != 0 ||
          tree_call_connect(call, &rpc, &map, &ignored) != 0 ||
-         (map->feature_level >= FEATURE_LEVEL_REVOCATION &&
-          submit(rpc, map, &admin, &ignored) != 0))) {
+         submit(rpc, map, &admin, &ignored) != 0)) {
         (void)fputs("warning: cannot add the identity to the cluster's list. "
                     "It works nevertheless, unless its name was revoked: then "
                     "run gabion identity add\n",

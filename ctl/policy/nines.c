@@ -6,7 +6,6 @@
 
 #include "cli/admin/map_change.h"
 #include "cli/argument_values.h"
-#include "common/feature.h"
 #include "ctl/policy/cluster_policy.h"
 
 int nines_parse(const struct tree_call *call,
@@ -55,15 +54,8 @@ int nines_apply(const struct tree_call *call,
 {
     Gabion__SetSetting policy = GABION__SET_SETTING__INIT;
     Gabion__SetSetting goal = GABION__SET_SETTING__INIT;
-    int rc;
+    int rc = cluster_policy_check_default(call, choice->policy, msg);
 
-    if (call->map->feature_level < FEATURE_LEVEL_COHERENCE) {
-        errmsg_set(msg,
-                   "--nines needs all nodes to be upgraded: until then, "
-                   "use it with --dry-run, and 'gabion config set policy'");
-        return -EOPNOTSUPP;
-    }
-    rc = cluster_policy_check_default(call, choice->policy, msg);
     if (rc != 0) {
         return rc;
     }

@@ -9,7 +9,6 @@
 #include "cluster/calls/routes.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/terminal/progress.h"
 #include "ctl/status/status.h"
 
@@ -82,8 +81,7 @@ static const struct node_status *find_down(const struct cluster_status *status)
 }
 
 /* The first node with a new disk whose share of the data the map does not
- * reflect yet; NULL: none. Below level 2, the leader of shard 0 may be of a
- * release that weighs no disk. */
+ * reflect yet; NULL: none. */
 static const struct node_status *find_joining(
     const struct waiter *waiter,
     const struct cluster_status *status)
@@ -93,8 +91,7 @@ static const struct node_status *find_joining(
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
         bool is_unweighed =
-            node->weight_source == GABION__WEIGHT_SOURCE__WEIGHT_PENDING &&
-            map->feature_level >= FEATURE_LEVEL_WHOLE_FILES;
+            node->weight_source == GABION__WEIGHT_SOURCE__WEIGHT_PENDING;
 
         if ((status->nodes[i].up || waiter->awaits_new) && !node->is_dead &&
             !node->is_draining && (node->incarnation == 0 || is_unweighed)) {

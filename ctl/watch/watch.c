@@ -9,7 +9,6 @@
 #include "cli/admin/tree_path.h"
 #include "cli/local_path.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/text/path.h"
 #include "common/tls/identity.h"
 #include "ctl/watch/watch_cursor.h"
@@ -333,12 +332,7 @@ static int read_feed(struct watch *watch)
     int rc =
         feed_read(watch->feed, clock_mono_ms() + STEP_MS, print_event, watch);
 
-    if (rc == -EOPNOTSUPP) {
-        errmsg_set(
-            watch->msg,
-            "this command needs feature level %u: upgrade all nodes first",
-            FEATURE_LEVEL_COHERENCE);
-    } else if (rc == -ESTALE) {
+    if (rc == -ESTALE) {
         errmsg_set(watch->msg, "the nodes now belong to another cluster");
     } else if (rc != 0 && rc != -EIO) {
         errmsg_set(watch->msg, "cannot read the changes of %s: %s",

@@ -6,7 +6,6 @@
 
 #include "cli/admin/trash_view.h"
 #include "cli/local_mount.h"
-#include "common/feature.h"
 #include "common/object/policy.h"
 #include "ctl/tree/policy_batch.h"
 #include "ctl/tree/trash.h"
@@ -115,9 +114,7 @@ int trash_follow_policy(const char *path,
 
     if (local_mount_use(&call, operand) &&
         tree_call_connect(&call, &call.rpc, &call.map, msg) == 0) {
-        rc = call.map->feature_level >= FEATURE_LEVEL_TRASH
-                 ? trash_follow_policy_as(&call, geteuid(), msg)
-                 : 0;
+        rc = trash_follow_policy_as(&call, geteuid(), msg);
     }
     cluster_map_unref(call.map);
     rpc_client_free(call.rpc);

@@ -13,7 +13,6 @@
 #include "cluster/meta/temporary_name.h"
 #include "cluster/meta/trash_key.h"
 #include "cluster/snapshot/snapshot_rules.h"
-#include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
 #include "ctl/tree/trash.h"
@@ -100,10 +99,7 @@ static uint64_t identify(const struct restore *restore)
  */
 static bool can_store_undo(const struct restore *restore)
 {
-    const struct tree_call *call = restore->view.call;
-
-    return call->map->feature_level >= FEATURE_LEVEL_TRASH_SERIES &&
-           !tree_path_is_client(call->rpc);
+    return !tree_path_is_client(restore->view.call->rpc);
 }
 
 static int load_undo(struct restore *restore)

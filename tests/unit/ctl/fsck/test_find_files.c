@@ -23,6 +23,7 @@ static struct rpc_client *rpc;
 static struct cluster_map *map;
 static struct damaged_files files;
 static int trouble; /* that shard 1 has */
+static bool has_history;
 
 /* Both files have a mebibyte of each object of shard 0. */
 static void answer_extents(struct rpc_request *request, void *context)
@@ -42,7 +43,8 @@ static void answer_extents(struct rpc_request *request, void *context)
     extents[0].first_snapshot = extents[0].last_snapshot =
         question->in_history ? 2 : 0;
     reply.extent = pointers;
-    reply.n_extent = question->shard == 0 ? 2 : 0;
+    reply.n_extent =
+        question->shard == 0 && (has_history || !question->in_history) ? 2 : 0;
     reply.error = question->shard == 0 ? 0 : trouble;
     reply.end = true;
     rpc_reply(request, &reply.base, NULL, 0, 0);
@@ -106,6 +108,7 @@ static void load_map(void)
     ck_assert_int_eq(fclose(file), 0);
     ck_assert_msg(cluster_map_load(path, &map, &msg) == 0, "%s", msg.text);
     (void)unlink(path);
+    map->feature_level = FEATURE_LEVEL_MAX;
 }
 
 static void setup(void)
@@ -118,6 +121,7 @@ static void setup(void)
     struct errmsg msg = { "" };
 
     trouble = 0;
+    has_history = false;
     ck_assert_msg(rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
                                  methods, 3, 1, &server, &msg) == 0,
                   "%s", msg.text);
@@ -183,7 +187,7 @@ START_TEST(a_damaged_snapshot_is_named_with_its_own_paths)
     struct errmsg msg = { "" };
     char text[512];
 
-    map->feature_level = FEATURE_LEVEL_HISTORY;
+    has_history = true;
     ck_assert_msg(find(&msg, text) == 0, "%s", msg.text);
     ck_assert_pstr_eq(strstr(text, "snapshot"),
                       "snapshot /@b is affected:\n  /.snapshots/b/fi: bytes "
