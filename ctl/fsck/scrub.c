@@ -24,7 +24,7 @@ struct scrub_options {
 struct report {
     struct errmsg failure;     /* why there is no reply, or "" */
     Gabion__ScrubReply *reply; /* owned; NULL: none */
-    uint64_t differing;        /* bit s: its replica of shard s differs */
+    struct differing_replicas differing;
 };
 
 static void query_node(struct rpc_client *rpc,
@@ -100,7 +100,8 @@ static int compare_replicas(struct rpc_client *rpc,
                             struct report *reports)
 {
     bool *is_up = calloc(map->n_nodes, sizeof *is_up);
-    uint64_t *differing = calloc(map->n_nodes, sizeof *differing);
+    struct differing_replicas *differing =
+        calloc(map->n_nodes, sizeof *differing);
     size_t n_skipped = 0;
     int rc = is_up != NULL && differing != NULL ? 0 : -ENOMEM;
 
@@ -176,7 +177,7 @@ static void print(const struct cluster_map *map,
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
         for (unsigned shard = 0; shard < map->n_shards; shard++) {
-            if ((reports[i].differing >> shard & 1) != 0) {
+            if (reports[i].differing.has_shard[shard]) {
                 (void)fprintf(
                     file,
                     "node %" PRIu32
@@ -224,8 +225,7 @@ static json_t *node_json(uint32_t id, const struct report *report)
     json_put(&object, "orphans", json_uint(reply->n_orphans));
     json_put(&object, "surplus", json_uint(reply->n_surplus));
     json_put(&object, "held_orphans", json_uint(reply->n_held_orphans));
-    json_put(&object, "differing_replicas",
-             json_integer(__builtin_popcountll(report->differing)));
+    json_put(&object, "differing_replicas", json_uint(report->differing.n));
     return object;
 }
 
@@ -276,7 +276,7 @@ static int run(const struct tree_call *call, struct errmsg *msg)
 
         if (reply == NULL) {
             result = is_expected(&map->nodes[i]) ? TREE_EXIT_CRITICAL : result;
-        } else if ((reply->n_damaged > 0 || reports[i].differing != 0) &&
+        } else if ((reply->n_damaged > 0 || reports[i].differing.n > 0) &&
                    result == TREE_EXIT_SUCCESS) {
             result = TREE_EXIT_FAILURE;
         }

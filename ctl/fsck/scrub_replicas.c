@@ -94,7 +94,7 @@ static bool wait_for_difference(const struct scope *scope,
 size_t scrub_replicas(struct rpc_client *rpc,
                       const struct cluster_map *map,
                       const bool *is_up,
-                      uint64_t *ret_differing)
+                      struct differing_replicas *ret_differing)
 {
     struct scope scope = { .rpc = rpc, .map = map, .is_up = is_up };
     uint64_t comparisons[SHARDS_MAX] = { 0 };
@@ -119,7 +119,8 @@ size_t scrub_replicas(struct rpc_client *rpc,
                 cluster_map_node(map, place->replicas[i]);
 
             if (wait_for_difference(&scope, node, shard, comparisons[shard])) {
-                ret_differing[node - map->nodes] |= (uint64_t)1 << shard;
+                ret_differing[node - map->nodes].has_shard[shard] = true;
+                ret_differing[node - map->nodes].n++;
             }
         }
     }

@@ -122,12 +122,11 @@ END_TEST
 static unsigned differing_nodes(void)
 {
     const bool is_up[3] = { true, true, true };
-    uint64_t differing[3] = { 0 };
+    struct differing_replicas differing[3] = {};
 
     (void)metadata_world_leader(&world, 0);
     scrub_replicas(world.client, world.map, is_up, differing);
-    return (unsigned)(differing[0] << 1 | differing[1] << 2 |
-                      differing[2] << 3);
+    return differing[0].n << 1 | differing[1].n << 2 | differing[2].n << 3;
 }
 
 /* The node's part in its latest comparison. */
