@@ -24,7 +24,10 @@
 #include "storaged/meta/db/meta_copy.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-#define IDLE_MS 60000
+/* A copy is kept this long after the last request. If that was for its end, it
+ * soon returns its space, for which writers may be waiting. */
+#define IDLE_MS      60000
+#define DELIVERED_MS 2000
 
 /* Maximum number of queued requests; more fail with EBUSY. */
 #define WAITING_MAX 256u
@@ -36,7 +39,7 @@ struct source_group {
     bool is_leaving;        /* under the source's lock: to be removed */
     uint64_t id;            /* of the copy; 0: there is none */
     struct meta_copy *copy; /* owned or NULL: the thread's */
-    int64_t requested_ms;   /* of the last request; the thread's */
+    int64_t expires_ms;     /* of the copy; the thread's */
     int64_t began_ms;       /* when it was begun; the thread's */
     LIST_ENTRY(source_group) link;
 };
@@ -275,6 +278,7 @@ static void answer(struct copy_source *source,
     const Gabion__FetchDatabaseRequest *request =
         (const Gabion__FetchDatabaseRequest *)rpc_request_message(rpc);
     struct meta_copy_state state;
+    bool is_end;
     int rc;
 
     if (group == NULL) {
@@ -286,7 +290,10 @@ static void answer(struct copy_source *source,
         meta_reply_error(rpc, -rc, NULL);
         return;
     }
-    group->requested_ms = clock_mono_ms();
+    is_end = state.is_ready && request->offset < state.size &&
+             state.size - request->offset <= META_COPY_CHUNK;
+    group->expires_ms = clock_mono_ms() +
+                        MIN(source->idle_ms, is_end ? DELIVERED_MS : INT64_MAX);
     if (state.is_ready) {
         answer_chunk(group, &state, rpc);
     } else {
@@ -316,7 +323,7 @@ static struct source_group *find_idle(const struct copy_source *source,
 
     *ret_delay_ms = WORKER_NO_TIMER;
     LIST_FOREACH (g, &source->groups, link) {
-        int64_t left_ms = g->requested_ms + source->idle_ms - now_ms;
+        int64_t left_ms = g->expires_ms - now_ms;
 
         if (g->copy == NULL) {
             continue;

@@ -5,8 +5,8 @@
  * poller blocks on disk I/O. The thread makes one copy at a time (meta_copy.h)
  * and, between steps, serves chunks of the existing copies. A Raft group has at
  * most one copy, shared by all requesters. The copy is remade when a requester
- * needs a higher applied index, and removed after `idle_ms` without
- * requests. */
+ * needs a higher applied index, and removed after `idle_ms` without requests,
+ * or soon after its end has been fetched. */
 #pragma once
 
 #include <stdint.h>

@@ -474,6 +474,17 @@ START_TEST(copies_that_nobody_wants_go_away)
 }
 END_TEST
 
+/* The wait is shorter than the default for an idle copy. */
+START_TEST(a_delivered_copy_returns_its_space)
+{
+    struct copy_fetch fetch = default_fetch();
+    uint64_t applied;
+
+    ck_assert_int_eq(copy_fetch_run(&fetch, &applied, &msg), 0);
+    await_no_copies();
+}
+END_TEST
+
 START_TEST(leftovers_go_at_the_start)
 {
     char name[128];
@@ -749,6 +760,7 @@ int main(void)
                         0, N(refusals));
     tcase_add_test(tcase, source_without_room_makes_no_copy);
     tcase_add_test(tcase, copies_that_nobody_wants_go_away);
+    tcase_add_test(tcase, a_delivered_copy_returns_its_space);
     tcase_add_test(tcase, leftovers_go_at_the_start);
     tcase_add_loop_test(tcase, fetch_survives_trouble_at_the_source, 0,
                         N(troubles));
