@@ -299,6 +299,7 @@ unit_tests = {
   'storaged/membership/test_slot_relief.c': [],
   'storaged/meta/query/test_slot_stats.c': ['lib/meta_fixture.c'],
   'storaged/meta/planner/test_balancer.c': ['lib/whole_clients.c', 'lib/node_world.c'],
+  'storaged/meta/planner/test_crowding.c': ['lib/node_world.c'],
   'storaged/meta/planner/test_feature_level.c': ['lib/node_world.c'],
   'storaged/meta/planner/test_lifetime.c': ['lib/node_world.c'],
   'storaged/meta/query/test_meta_census.c': ['lib/meta_fixture.c'],
@@ -464,6 +465,7 @@ wrapped = {
   'whole_names': ['meta_client_inspect'],
   'whole_spread': ['meta_client_inspect_all'],
 }
+wrapped += { 'crowding': ['cluster_space_refresh', 'data_dir_measure', 'planner_crowding_watch'] }
 wrapped += { 'data_keys': ['clock_cond_wait'] }
 wrapped += { 'dir_placement': ['meta_client_count_shards', 'meta_client_n_shards', 'meta_client_shard',
   'meta_client_slot_shard', 'session_n_writers', 'session_number'] }

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "cluster/calls/routes.h"
 #include "cluster/map/cluster_space.h"
 #include "common/clock.h"
 #include "common/feature.h"
@@ -19,6 +20,7 @@
 #define CLASSES_PAUSE_MS 1000
 
 #define SAMPLE_MAX 16u /* nodes that are queried at a time */
+#define CALL_MS    2000
 
 /* A node is crowded below a fiftieth of its disk, within these limits. That is
  * less than a hot tier leaves free (planner_spill.c). It ends at four times as
@@ -42,10 +44,34 @@ static uint64_t find_least_room(const struct node_space *space)
     return MIN(MAX(space->metadata_total / ROOM_DIVISOR, ROOM_MIN), ROOM_MAX);
 }
 
-static bool is_roomy(const struct node_space *space)
+/* The metadata that the node can take without coming close to being crowded. */
+static uint64_t find_surplus(const struct node_space *space)
 {
-    return space->is_known &&
-           space->metadata_available >= END_FACTOR * find_least_room(space);
+    uint64_t kept = END_FACTOR * find_least_room(space);
+
+    return space->is_known && space->metadata_available > kept
+               ? space->metadata_available - kept
+               : 0;
+}
+
+/* Take the node's metadata out of `*refuge`, the surplus of the others, if it
+ * fits. A node may have more room only because it lacks a large replica, and
+ * moving that one would take the room in which file data is overwritten. */
+static bool take_refuge(struct planner *planner,
+                        const struct cluster_map *map,
+                        const struct cluster_node *node,
+                        uint64_t *refuge)
+{
+    Gabion__NodeStatsReply *reply = NULL;
+    bool fits =
+        *refuge > 0 &&
+        CALL_NODE_STATS(TO_NODE(planner->job.host->rpc, map->id, node, CALL_MS),
+                        &reply, .callers = true) == 0 &&
+        reply->metadata_bytes <= *refuge;
+
+    *refuge -= fits ? reply->metadata_bytes : 0;
+    gabion__node_stats_reply__free_unpacked(reply, NULL);
+    return fits;
 }
 
 /* planner_edit; the context is a struct verdict. */
@@ -68,18 +94,20 @@ static int edit_crowded(struct planner *planner,
 }
 
 static void decide(struct planner *planner,
-                   const struct cluster_node *node,
+                   const struct cluster_map *map,
                    const struct node_space *space,
-                   bool has_refuge)
+                   uint64_t *refuge)
 {
+    const struct cluster_node *node = cluster_map_node(map, space->node);
     struct planner_crowding *crowding = &planner->crowding;
     const struct verdict verdict = { node->id, !node->is_crowded };
     int64_t now_ms = clock_mono_ms();
     struct errmsg msg = { "" };
     bool is_due =
         node->is_crowded
-            ? is_roomy(space) && now_ms >= crowding->held_until_ms
-            : has_refuge && space->metadata_available < find_least_room(space);
+            ? find_surplus(space) > 0 && now_ms >= crowding->held_until_ms
+            : space->metadata_available < find_least_room(space) &&
+                  take_refuge(planner, map, node, refuge);
 
     if (!is_due || planner_change(planner, edit_crowded, &verdict, &msg) != 0) {
         return;
@@ -118,7 +146,7 @@ void planner_crowding_watch(struct planner *planner,
     struct planner_crowding *crowding = &planner->crowding;
     struct node_space nodes[SAMPLE_MAX];
     struct cluster_space sample = { nodes, 0 };
-    bool has_refuge = false;
+    uint64_t refuge = 0;
 
     if (map->feature_level < FEATURE_LEVEL_NARROW ||
         clock_mono_ms() < crowding->queried_ms + choose_pause_ms(map)) {
@@ -137,12 +165,11 @@ void planner_crowding_watch(struct planner *planner,
         cluster_space_refresh(planner->job.host->rpc, map, &sample) == 0) {
         /* While all nodes fill up alike, no move would help. */
         for (size_t i = 0; i < sample.n; i++) {
-            has_refuge |= is_roomy(&nodes[i]);
+            refuge += find_surplus(&nodes[i]);
         }
         for (size_t i = 0; i < sample.n; i++) {
             if (nodes[i].is_known && nodes[i].metadata_total != 0) {
-                decide(planner, cluster_map_node(map, nodes[i].node), &nodes[i],
-                       has_refuge);
+                decide(planner, map, &nodes[i], &refuge);
             }
         }
     }
