@@ -156,6 +156,8 @@ void shard_world_start(struct shard_world *world)
         .created_ns = 1,
         .wal_pages_max = world->wal_pages_max,
         .snapshot_entries = world->snapshot_entries,
+        .log_room = world->log_room,
+        .reserve = world->reserve,
         .applied = applied,
         .led = led,
         .fetch = no_fetch,

@@ -20,6 +20,8 @@ struct shard_world {
     uint64_t wal_pages_max;
     uint64_t snapshot_entries;
     uint64_t trailing;
+    uint64_t (*log_room)(void *context);
+    uint64_t reserve;
     bool has_others; /* two more voters, which are never heard of: it cannot be
                         elected */
 

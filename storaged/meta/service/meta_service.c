@@ -431,6 +431,7 @@ int meta_service_new(const struct meta_service_config *config,
     shard.leased = leased;
     shard.led = led;
     shard.log_room = log_room;
+    shard.reserve = config->reserve;
     shard.context = service;
     pool_task_init(&service->begin_task, shard.host->appliers, shard.id.shard,
                    begin_step);

@@ -121,6 +121,7 @@ struct shard_config {
     /* As meta_admission_log_room(). Any thread; must return quickly. NULL: the
      * disk is never short of space. */
     uint64_t (*log_room)(void *context);
+    uint64_t reserve; /* bytes of the disk that file data leaves free */
 
     struct meta_observer observer; /* of the ops; may be all zeros */
 

@@ -196,6 +196,10 @@ void shard_install(struct pool_task *task);
 /* The bytes that the free space allows each log; UINT64_MAX: it is ample. */
 uint64_t shard_log_limit(const struct shard *shard);
 
+/* Checkpoint. While space is short, also truncate a large WAL, whose file would
+ * keep its greatest size. Errors: those of meta_db_checkpoint() */
+MUST_CHECK int shard_reset_wal(struct shard *shard, struct meta_db *db);
+
 /* raft_machine.quiet; the context is the shard. */
 void shard_note_quiet(void *context, uint64_t trim_index);
 

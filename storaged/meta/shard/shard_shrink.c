@@ -26,6 +26,12 @@
 #define WAL_SIZE_KEPT (256 << 10)
 #define WAL_KEPT_MS   10000
 
+/* One entry can change many pages. While space is short, a busy shard's WAL
+ * then keeps at most this multiple of its limit, provided that the reserve is
+ * large enough for it to grow again. */
+#define WAL_FACTOR      4
+#define WAL_RESERVE_MIN (UINT64_C(16) << 20)
+
 /* Shorter logs would cost more syncs than their space is worth. */
 #define LOG_SIZE_MIN (UINT64_C(256) << 10)
 
@@ -52,6 +58,21 @@ bool shard_is_wal_full(const struct shard *shard, struct meta_db *db)
 
     return n_pages > shard->config.wal_pages_max ||
            n_pages * WAL_FRAME_SIZE > shard_log_limit(shard);
+}
+
+int shard_reset_wal(struct shard *shard, struct meta_db *db)
+{
+    uint64_t limit = shard_log_limit(shard);
+    bool is_truncated;
+    int rc;
+
+    shard->checkpointed_ms = clock_mono_ms();
+    rc = meta_db_checkpoint(db);
+    if (rc != 0 || limit == UINT64_MAX ||
+        shard->config.reserve < WAL_RESERVE_MIN) {
+        return rc;
+    }
+    return meta_db_truncate_wal(db, WAL_FACTOR * (int64_t)limit, &is_truncated);
 }
 
 /* A busy leader keeps its log, because its followers are a little behind. A

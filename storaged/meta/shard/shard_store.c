@@ -222,8 +222,7 @@ static int checkpoint_if_due(struct shard *shard, struct meta_db *db)
     if (!is_wanted && !shard_is_wal_full(shard, db)) {
         return 0;
     }
-    shard->checkpointed_ms = clock_mono_ms();
-    rc = meta_db_checkpoint(db);
+    rc = shard_reset_wal(shard, db);
     LOCK_GUARD(&shard->lock);
     assert(shard->unstored_bytes >= unstored_bytes);
     shard->unstored_bytes -= unstored_bytes;

@@ -65,6 +65,37 @@ START_TEST(a_long_wal_is_checkpointed)
 }
 END_TEST
 
+static uint64_t little_room(void *context)
+{
+    (void)context;
+    return 1;
+}
+
+START_TEST(a_busy_wal_returns_its_space_if_the_reserve_allows)
+{
+    const off_t grown_size = 8 << 20;
+    int64_t deadline_ms = clock_mono_ms() + PATIENCE_MS;
+    char path[sizeof world.path + 4];
+    struct stat file;
+    uint64_t session;
+
+    world.log_room = little_room;
+    world.reserve = (_i == 0 ? 16u : 2u) << 20;
+    shard_world_start(&world);
+    session = shard_world_session(&world);
+    (void)snprintf(path, sizeof path, "%s-wal", world.path);
+    ck_assert_int_eq(truncate(path, grown_size), 0);
+    for (uint64_t i = 0, first = stats().checkpoints;
+         stats().checkpoints < first + 3; i++) {
+        ck_assert_int_lt(clock_mono_ms(), deadline_ms);
+        (void)shard_world_reserve(&world, session, 2 + i, 1);
+        ck_assert_uint_eq(shard_world_lookup(&world, "missing"), 0);
+    }
+    ck_assert_int_eq(stat(path, &file), 0);
+    ck_assert_int_eq(file.st_size < grown_size, _i == 0);
+}
+END_TEST
+
 START_TEST(applied_entries_stay_in_the_backlog_until_a_checkpoint)
 {
     int64_t deadline_ms = clock_mono_ms() + PATIENCE_MS;
@@ -613,6 +644,8 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 100);
     tcase_add_test(tcase, a_long_wal_is_checkpointed);
+    tcase_add_loop_test(
+        tcase, a_busy_wal_returns_its_space_if_the_reserve_allows, 0, 2);
     tcase_add_test(tcase,
                    applied_entries_stay_in_the_backlog_until_a_checkpoint);
     tcase_add_test(tcase, snapshots_are_taken_and_the_log_shrinks);
