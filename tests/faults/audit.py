@@ -85,15 +85,6 @@ def final_reads(found: Snapshot, ops: list[Op]) -> list[Op]:
             for file in sorted({op.file for op in ops} | set(found))]
 
 
-def remove_unreadable(directory: Path, found: Snapshot) -> int:
-    """Remove the files with permitted losses, which would keep the cluster unhealthy."""
-    files = [file for file, runs in found.items() if _has_unreadable(runs)]
-    for file in files:
-        (directory / file).unlink()
-        del found[file]
-    return len(files)
-
-
 def _has_unreadable(runs: list[content.Run]) -> bool:
     return any(run.op == content.UNREADABLE for run in runs)
 

@@ -58,10 +58,10 @@ def _is_possible_part(history: FileHistory, read: Op, appends: dict[int, Op], pa
 
 
 def _check_gaps(history: FileHistory, read: Op, appends: dict[int, Op]) -> str | None:
-    """Holes and unreadable ranges are no larger than the appends that may explain them."""
+    """Holes are no larger than the appends that may explain them, and nothing is unreadable."""
     limits = {
         ZEROS: sum(op.length for op in appends.values() if not history.is_guaranteed(op, read.end)),
-        UNREADABLE: sum(op.length for op in appends.values() if history.may_be_unreadable(op)),
+        UNREADABLE: 0,
     }
     for gap, name in ((ZEROS, "zeros"), (UNREADABLE, "unreadable")):
         total = sum(run.length for run in read.runs if run.op == gap)

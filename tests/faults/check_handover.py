@@ -3,7 +3,7 @@ import math
 from collections.abc import Iterator
 
 from . import markers
-from .content import UNREADABLE, Run
+from .content import Run
 from .history import Crash, FileHistory, Op
 
 
@@ -18,10 +18,10 @@ class GuardedHistory(FileHistory):
                          if read.mount != change.mount and read.start > change.end),
                         default=math.inf)
         return [crash for crash in super()._find_threats(change, crashes)
-                if crash.is_of_nodes or crash.start < passed_at]
+                if crash.start < passed_at]
 
 
-def check_markers(ops: list[Op], crashes: list[Crash]) -> Iterator[str]:
+def check_markers(ops: list[Op]) -> Iterator[str]:
     """After a marker has been seen, its parts are complete, whatever happens to their mount."""
     writes = {op.file: op for op in ops if op.kind == "write"}
     reads = [op for op in ops if op.kind == "read" and op.ok]
@@ -31,33 +31,25 @@ def check_markers(ops: list[Op], crashes: list[Crash]) -> Iterator[str]:
         sight = first_sights.get(read.file)
         if sight and sight.end <= read.start:
             write = writes[read.file]
-            if not _is_complete(read, write, crashes):
+            if not _is_complete(read, write):
                 yield (f"{read.file}: incomplete: {read} returns {read.runs} of {write}, "
                        f"although {sight} has found the marker")
 
 
-def _is_complete(read: Op, write: Op, crashes: list[Crash]) -> bool:
-    may_be_unreadable = any(crash.is_of_nodes and crash.mount == write.mount
-                            and crash.overlaps(write.start, read.end) for crash in crashes)
+def _is_complete(read: Op, write: Op) -> bool:
     offset = 0
     for run in read.runs:
         if (run.op, run.first) != (write.id, offset):
-            if run.op != UNREADABLE or not may_be_unreadable:
-                return False
+            return False
         offset += run.length
     return offset == write.length
 
 
-def check_database(history: FileHistory, crashes: list[Crash]) -> Iterator[str]:
+def check_database(history: FileHistory) -> Iterator[str]:
     """A row that has been committed or read is never lost, and every row is whole."""
     inserts = {Run(op.id, 0, op.length): op for op in history.changes}
     proofs = {row: op for row, op in inserts.items() if op.ok}
-    may_be_unreadable = any(crash.is_of_nodes and crash.mount == op.mount and not op.ok
-                            and crash.overlaps(op.start, op.end)
-                            for op in history.changes for crash in crashes)
     for read in sorted(history.reads, key=lambda op: op.end):
-        if may_be_unreadable and read.runs == [Run(UNREADABLE, 0, 1)]:
-            return
         rows = set(read.runs)
         if len(rows) < len(read.runs) or not rows <= inserts.keys():
             yield f"{read}: damaged: {sorted(rows - inserts.keys()) or 'a row appears twice'}"

@@ -13,7 +13,6 @@ from .history import Crash, FileHistory, Op
 Value = tuple[int, int]
 
 HOLE: Value = (ZEROS, 0)
-LOST: Value = (UNREADABLE, 0)
 
 
 class Possibilities:
@@ -24,17 +23,13 @@ class Possibilities:
         self.size_min = 0
         self.size_max = 0
 
-    def write(self, op: Op, is_certain: bool, may_be_unreadable: bool) -> None:
+    def write(self, op: Op, is_certain: bool) -> None:
         end = op.offset + op.length
         self._grow(end)
         for index, page in enumerate(self.pages[op.offset:end]):
-            # An overwrite leaves the old or the new bytes. Only new space can become unreadable.
-            is_at_risk = may_be_unreadable and HOLE in page
             if is_certain:
                 page.clear()
             page.add((op.id, index))
-            if is_at_risk:
-                page.add(LOST)
         if is_certain:
             self.size_min = max(self.size_min, end)
 
@@ -106,7 +101,7 @@ def _replay(history: FileHistory, read: Op) -> Possibilities:
         if op.start > read.end:
             break
         if op.kind == "write":
-            possible.write(op, history.must_see(read, op), history.may_be_unreadable(op))
+            possible.write(op, history.must_see(read, op))
         elif op.kind == "punch":
             possible.punch(op, history.must_see(read, op))
         else:

@@ -12,7 +12,6 @@ from .history import Crash, Op
 
 # These tools remove their input without syncing the copy. A crash may lose it, as on a local disk.
 IMPORTS = ("mv_in", "rsync")
-COPIES = ("gzip", *IMPORTS)
 
 
 def check(ops: list[Op], crashes: list[Crash]) -> Iterator[str]:
@@ -41,7 +40,5 @@ def _may_be_gone(changes: list[Op], crashes: list[Crash]) -> bool:
 def _threatens(crash: Crash, op: Op) -> bool:
     if crash.mount != op.mount:
         return False
-    if crash.is_of_nodes:
-        return op.kind in COPIES
     # A mount that dies has sent the changes of a directory in order, which protects gzip.
     return op.kind in IMPORTS and not crash.is_expiry

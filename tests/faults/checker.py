@@ -32,7 +32,7 @@ def check(ops: list[Op], crashes: list[Crash]) -> list[str]:
     problems = [f"{file}: {problem}" for file, file_ops in sorted(by_file.items())
                 for problem in _check_file(file, file_ops, crashes, leftovers)]
     problems += check_tools.check(tool_ops, crashes)
-    problems += check_handover.check_markers(marker_ops, crashes)
+    problems += check_handover.check_markers(marker_ops)
     return problems + [f"{op.file}: a caught signal interrupted {op}" for op in ops
                        if op.error in ("fsync: EINTR", "close: EINTR")]
 
@@ -49,7 +49,7 @@ def _check_file(file: str, ops: list[Op], crashes: list[Crash],
         case "guarded":
             yield from check_pages.check(check_handover.GuardedHistory(ops, crashes))
         case "sqlite":
-            yield from check_handover.check_database(history, crashes)
+            yield from check_handover.check_database(history)
         case "appends":
             yield from check_appends.check(history)
         case "renames":

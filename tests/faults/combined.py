@@ -20,7 +20,7 @@ from .host import Host
 from .layout import Layout
 from .machines import Client, Server
 from .mount import Mount
-from .nemesis import CRASHES, N_SHARDS, REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
+from .nemesis import CRASHES, N_SHARDS, ROUND, Nemesis, plan_lasting, plan_round
 from .process import Failure, run_main, wait_clear
 from .redundancy import Auditor
 from .snapshots import Snapshots
@@ -31,11 +31,6 @@ from .workload import AREAS, HANDOVER_WORKLOADS, LOCAL_DIRECTORY
 # The first mount creates the directories. The second has the default options.
 MOUNT_OPTIONS = (["attr_timeout=0", "timeout=4s", "dir_placement=spread"], [],
                  ["attr_timeout=0"])
-# Mounts before 0.3.0 lose refused or late changes, and have no relays or agreed time. Those of 0.1
-# keep slots from moving, and commit an overwrite whose blocks a power failure has taken.
-BEYOND_EARLIER_MOUNTS = (*REFUSALS, "pause_write_back", "expire_session", "partition_mount",
-                         "packet_loss", "large_packets_lost", "clock_jump_mount", "move_slots",
-                         "power_cut")
 # Besides those of the first round, the files of so many rounds are kept and verified again.
 ROUNDS_KEPT = 2
 DENSE_FAULTS = 125  # in a round with --dense
@@ -125,12 +120,8 @@ class CombinedTest:
     async def _run_round(self, name: str, n_faults: int, crashes_first: bool) -> None:
         random = Random(f"{self._options.seed} {name}")
         kinds = [kind for kind in ROUND if kind not in self._options.without]
-        # Early mounts wait for a leader that only they cannot reach, and for two nodes that have
-        # failed after their writes.
-        is_mixed = _has_early_mount(self._options)
-        lasting = plan_lasting([kind for kind in kinds if kind != "partition" or not is_mixed],
-                               n_faults - min(n_faults, len(kinds)),
-                               1 if is_mixed else self._layout.n_losable, random)
+        lasting = plan_lasting(kinds, n_faults - min(n_faults, len(kinds)),
+                               self._layout.n_losable, random)
         lasting = [] if self._options.dense else lasting
         plan = plan_round(kinds, n_faults - sum(map(len, lasting)), crashes_first, random)
         later_kinds = [kind for kind in kinds if not (crashes_first and kind in CRASHES)]
@@ -212,9 +203,6 @@ class CombinedTest:
             self._n_violations += len(problems)
             for problem in sorted(first_by_file.values()):
                 print(f"FAIL: {name}/{problem}", flush=True)
-        n_files = await self._on_mount(audit.remove_unreadable, self._root / name, found)
-        if n_files and not problems:
-            print(f"{name}: earlier mounts lost unsynced new bytes of {n_files} files, as they may")
         self._archive[name] = found
 
     async def _wait_repaired(self) -> None:
@@ -258,18 +246,11 @@ class CombinedTest:
 
     def _client(self, index: int) -> Client:
         host, work = self._host(101 + index), self._options.work
-        earlier = dict(enumerate(self._options.earlier_mount, 1))
-        release, build = earlier.get(index, ("current", self._options.build))
-        options = (["attr_timeout=0", "hard"] if index in earlier
-                   else ["nosharecache", *MOUNT_OPTIONS[index]])
+        options = ["nosharecache", *MOUNT_OPTIONS[index]]
         options += ["log_level=debug"] if self._options.debug else []
-        mount = Mount(work / MOUNTS[index], Path(build), f"{self._admin.seeds}:/",
+        mount = Mount(work / MOUNTS[index], self._options.build, f"{self._admin.seeds}:/",
                       ",".join(options), host.prefix)
-        return Client(host, mount, self._options.seed, release)
-
-
-def _has_early_mount(options: argparse.Namespace) -> bool:
-    return any(release in ("0.1", "0.2") for release, _ in options.earlier_mount)
+        return Client(host, mount, self._options.seed)
 
 
 def _outcome(op: history.Op) -> str:
@@ -300,8 +281,6 @@ def _parse_arguments() -> argparse.Namespace:
                         help="leave out this kind of fault")
     parser.add_argument("--only", action="append", choices=ROUND, help="leave out the other kinds")
     parser.add_argument("--filesystem", default="ext4", choices=MKFS_OPTIONS)
-    parser.add_argument("--earlier-mount", action="append", default=[], nargs=2,
-                        metavar=("RELEASE", "BUILD"), help="for the next mount after the first")
     parser.add_argument("--interval", type=float, default=3,
                         help="the longest time between two faults, in seconds")
     parser.add_argument("--dense", action="store_true",
@@ -310,7 +289,6 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("faults", type=int, nargs="?", default=len(ROUND) + 1)
     options = parser.parse_args()
     options.without += [kind for kind in ROUND if options.only and kind not in options.only]
-    options.without += BEYOND_EARLIER_MOUNTS if _has_early_mount(options) else ()
     return options
 
 

@@ -54,9 +54,6 @@ class Crash:
     end: float
     mount: str
     is_expiry: bool = False  # the mount has lost its session, but not its memory
-    # The mount lives, but nodes have lost unsynced blocks. That harms only the mounts of earlier
-    # releases, which commit new data before they sync it.
-    is_of_nodes: bool = False
 
     def overlaps(self, start: float, end: float) -> bool:
         return start < self.end and self.start < end
@@ -93,10 +90,6 @@ class FileHistory:
     def must_see(self, read: Op, change: Op) -> bool:
         return change.end < read.start and self.is_guaranteed(change, read.end)
 
-    def may_be_unreadable(self, change: Op) -> bool:
-        """Whether the nodes may have lost the blocks of `change` after it was committed."""
-        return any(crash.is_of_nodes for crash in self._threats[change.id])
-
     def _find_threats(self, change: Op, crashes: list[Crash]) -> list[Crash]:
         if change.ok and change.synced:
             return []
@@ -105,6 +98,4 @@ class FileHistory:
         synced_at = min((op.end for op in self.changes if op.ok and op.synced
                          and op.mount == change.mount and op.start > change.end), default=math.inf)
         # An fsync covers earlier changes only if their mount has lived to see it.
-        if any(not crash.is_of_nodes and crash.start < synced_at for crash in crashes):
-            return crashes
-        return [crash for crash in crashes if crash.start < synced_at]
+        return crashes if any(crash.start < synced_at for crash in crashes) else []

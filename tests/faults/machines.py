@@ -10,7 +10,7 @@ from .host import Host
 from .mount import Mount
 from .node import Node
 from .process import Failure, send_signal, spawn, wait_clear, wait_exit
-from .workload import HANDOVER_WORKLOADS, WORKLOADS
+from .workload import WORKLOADS
 
 
 class Server:
@@ -30,10 +30,9 @@ class Client:
 
     _program_numbers = itertools.count(1)
 
-    def __init__(self, host: Host, mount: Mount, seed: int, release: str) -> None:
+    def __init__(self, host: Host, mount: Mount, seed: int) -> None:
         self.host = host
         self.mount = mount
-        self.release = release
         self.name = mount.name
         self._seed = seed
         self._round = ""
@@ -47,9 +46,8 @@ class Client:
 
     async def start_programs(self) -> None:
         """Start the programs that are not running."""
-        skipped = () if self.release == "current" else HANDOVER_WORKLOADS
         await asyncio.gather(*(self._start(workload) for workload in WORKLOADS
-                               if workload not in (*self._programs, *skipped)))
+                               if workload not in self._programs))
 
     async def stop_programs(self, number: int, workloads: tuple[str, ...] = WORKLOADS) -> None:
         """End programs with SIGTERM, which lets them finish their operation, or SIGKILL."""
@@ -62,8 +60,6 @@ class Client:
                 raise Failure(f"the {workload} program on {self.name} has exit status {status}")
 
     def signal_programs(self, number: int, workloads: tuple[str, ...] = WORKLOADS) -> None:
-        if number == signal.SIGSTOP and self.release == "0.1":
-            return  # any signal interrupts a close on its mounts, and this one cannot be blocked
         for workload in workloads:
             send_signal(self._programs.get(workload), number)
 
@@ -72,7 +68,7 @@ class Client:
         history = self._histories / f"{self.name}-{workload}-{number}.jsonl"
         program = await spawn(
             sys.executable, "-BS", "-m", "faults.workload", workload, self.mount.path / self._round,
-            self.name, str(number), str(self._seed), history, self.release,
+            self.name, str(number), str(self._seed), history,
             log=self._histories / "programs.log")
 
         async def problem() -> str | None:

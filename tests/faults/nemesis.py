@@ -226,9 +226,8 @@ class Nemesis:
         is_replaced = self.damaged in (None, server) and self._random.random() < 0.6
         if is_replaced:
             self.damaged = server
-        with self._crash_of_nodes():  # together with the loss of another disk
-            async with self._hardware:
-                server.disk.cut()
+        async with self._hardware:
+            server.disk.cut()
         await self._sleep(1, self._random.choice((3, 3, 14)))
         async with self._hardware:
             await server.node.stop()
@@ -278,12 +277,11 @@ class Nemesis:
     async def power_cut(self) -> None:
         """All servers lose power at the same moment, while the mounts live on."""
         async with self._hardware:
-            with self._crash_of_nodes():
-                for server in self._servers:
-                    server.node.signal(signal.SIGSTOP)
-                for server in self._servers:
-                    server.disk.cut()
-                await asyncio.gather(*(server.node.stop() for server in self._servers))
+            for server in self._servers:
+                server.node.signal(signal.SIGSTOP)
+            for server in self._servers:
+                server.disk.cut()
+            await asyncio.gather(*(server.node.stop() for server in self._servers))
             await asyncio.gather(*(server.disk.remount() for server in self._servers))
             for server in self._servers:
                 await server.node.start()
@@ -466,14 +464,6 @@ class Nemesis:
         start = time.monotonic()
         yield
         self.crashes.append(Crash(start, time.monotonic(), mount, is_expiry))
-
-    @contextlib.contextmanager
-    def _crash_of_nodes(self) -> Iterator[None]:
-        """The loss of unsynced blocks excuses nothing for the mounts of this release."""
-        start = time.monotonic()
-        yield
-        self.crashes += [Crash(start, time.monotonic(), client.name, is_of_nodes=True)
-                         for client in self._clients if client.release != "current"]
 
     @contextlib.asynccontextmanager
     async def _partitioned(self, host: Host, peers: list[Host]) -> AsyncIterator[None]:

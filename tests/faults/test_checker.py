@@ -29,13 +29,8 @@ class HistoryTest(unittest.TestCase):
         self.ops.append(op)
         return op
 
-    def crash(self, mount: str, is_expiry: bool = False, is_of_nodes: bool = False) -> None:
-        self.crashes.append(
-            Crash(next(self._clock), next(self._clock), mount, is_expiry, is_of_nodes))
-
-    def cut_power(self, earlier_mount: str = "mount1") -> None:
-        """The nodes lose power, and only this mount is of an earlier release."""
-        self.crash(earlier_mount, is_of_nodes=True)
+    def crash(self, mount: str, is_expiry: bool = False) -> None:
+        self.crashes.append(Crash(next(self._clock), next(self._clock), mount, is_expiry))
 
     def problems(self, runs: tuple[Run | Op, ...], during: Op | None) -> list[str]:
         start = during.start if during else next(self._clock)
@@ -71,7 +66,6 @@ class Pages(HistoryTest):
 
     def test_synced_data_survives_every_crash(self) -> None:
         write = self.add("write", 2)
-        self.cut_power()
         self.crash("mount1")
         self.accepts(write)
         self.rejects("wrong size")
@@ -96,22 +90,14 @@ class Pages(HistoryTest):
         self.add("write", 2)
         self.rejects("stale", failed)
 
-    def test_a_power_cut_takes_nothing_from_a_current_mount(self) -> None:
+    def test_a_crash_leaves_old_bytes_but_no_unreadable_ones(self) -> None:
         old, new = self.add("write", 1), self.add("write", 2, synced=False)
-        self.cut_power(earlier_mount="mount2")
         self.accepts(new)
         self.rejects("stale", old)
         self.rejects("lost", Run(new.id, 0, 1), Run(UNREADABLE, 0, 1))
         self.crash("mount1")
         self.accepts(old)
         self.rejects("lost", Run(new.id, 0, 1), Run(UNREADABLE, 0, 1))
-
-    def test_an_earlier_mount_keeps_the_old_or_the_new_bytes_of_an_overwrite(self) -> None:
-        old, new = self.add("write", 1), self.add("write", 2, synced=False)
-        self.cut_power()
-        self.accepts(old)
-        self.accepts(Run(new.id, 0, 1), Run(UNREADABLE, 0, 1))
-        self.rejects("lost", Run(UNREADABLE, 0, 2))
 
     def test_only_its_own_crash_loses_what_a_mount_has_closed(self) -> None:
         self.add("write", 1, synced=False)
@@ -124,8 +110,8 @@ class Pages(HistoryTest):
     def test_fsync_covers_earlier_writes(self) -> None:
         self.add("write", 1, synced=False)
         second = self.add("write", 1, offset=1)
-        self.cut_power()
-        self.rejects("lost", Run(UNREADABLE, 0, 1), second)
+        self.crash("mount1")
+        self.rejects("lost", Run(ZEROS, 0, 1), second)
 
     def test_truncated_bytes_do_not_come_back(self) -> None:
         write = self.add("write", 2)
@@ -215,14 +201,11 @@ class Appends(HistoryTest):
         failed.mount, failed.ok = "mount2", True
         self.rejects("torn", failed, rest, during=record)
 
-    def test_a_power_cut_takes_only_unsynced_records_of_earlier_mounts(self) -> None:
-        synced, closed = self.add("append", 2), self.add("append", 1, synced=False)
-        self.cut_power(earlier_mount="mount2")
+    def test_an_unsynced_record_is_not_lost_without_a_crash(self) -> None:
+        synced = self.add("append", 2)
+        self.add("append", 1, synced=False)
         self.rejects("lost", synced, Run(UNREADABLE, 0, 1))
         self.rejects("lost", synced)
-        self.cut_power()
-        self.accepts(synced, Run(UNREADABLE, 0, 1))
-        self.rejects("lost", Run(UNREADABLE, 0, 2), closed)
 
 
 class Renames(HistoryTest):
@@ -239,7 +222,6 @@ class Renames(HistoryTest):
     def test_a_crash_may_undo_an_unsynced_rename_but_never_exposes_missing_data(self) -> None:
         old, _ = self.add("rename", 1), self.add("rename", 1, synced=False)
         self.crash("mount1")
-        self.cut_power()
         self.accepts(old)
         self.rejects("torn", Run(UNREADABLE, 0, 1))
 
@@ -285,10 +267,8 @@ class Tools(HistoryTest):
         self.rejects("lost")
 
     def test_a_crash_excuses_only_the_unsynced_copies_that_it_can_reach(self) -> None:
-        for crash, excused in ((("mount1", False, True), {"gzip", "mv_in", "rsync"}),
-                               (("mount1", False, False), {"mv_in", "rsync"}),
-                               (("mount1", True, False), set()), (("mount2", False, False), set()),
-                               (("mount2", False, True), set())):
+        for crash, excused in ((("mount1", False), {"mv_in", "rsync"}), (("mount1", True), set()),
+                               (("mount2", False), set())):
             for tool in set(TOOLS) - {"rm"}:
                 self.store_and_run(tool)
                 self.crash(*crash)
@@ -296,10 +276,10 @@ class Tools(HistoryTest):
 
     def test_a_crash_before_the_copy_or_after_its_sync_excuses_nothing(self) -> None:
         self.add("store", 1)
-        self.cut_power()
-        self.add("gzip", 0, synced=False)
+        self.crash("mount1")
+        self.add("rsync", 0, synced=False)
         sync = self.add("sync", 0)
-        self.cut_power()
+        self.crash("mount1")
         self.rejects("lost")
         sync.ok = False
         self.accepts()
@@ -324,14 +304,6 @@ class Guarded(HistoryTest):
         read.mount = "mount1"
         self.accepts()
 
-    def test_passing_the_lock_does_not_sync_on_an_earlier_mount(self) -> None:
-        write = self.add("write", 1, synced=False)
-        self.add("read", 0, mount="mount3").runs = [Run(write.id, 0, 1)]
-        self.cut_power(earlier_mount="mount3")
-        self.rejects("lost", Run(UNREADABLE, 0, 1))
-        self.cut_power()
-        self.accepts(Run(UNREADABLE, 0, 1))
-
 
 class Markers(HistoryTest):
     marker = "markers/mount1/7"
@@ -350,15 +322,6 @@ class Markers(HistoryTest):
         self.rejects("incomplete")
         self.rejects("incomplete", Run(write.id, 0, 1))
         self.rejects("incomplete", Run(UNREADABLE, 0, 2))
-
-    def test_a_part_of_an_earlier_mount_may_be_unreadable_but_not_absent(self) -> None:
-        write = self.add("write", 2, synced=False)
-        self.see_marker()
-        self.cut_power(earlier_mount="mount2")
-        self.rejects("incomplete", Run(UNREADABLE, 0, 1), Run(write.id, 1, 1))
-        self.cut_power()
-        self.accepts(Run(UNREADABLE, 0, 1), Run(write.id, 1, 1))
-        self.rejects("incomplete")
         self.rejects("incomplete", Run(ZEROS, 0, 2))
 
 
@@ -367,7 +330,6 @@ class Database(HistoryTest):
 
     def test_a_commit_survives_every_crash(self) -> None:
         row = self.add("insert", 2)
-        self.cut_power()
         self.crash("mount1")
         self.crash("mount1", is_expiry=True)
         self.accepts(row)
@@ -387,16 +349,9 @@ class Database(HistoryTest):
     def test_no_interrupted_transaction_excuses_a_loss(self) -> None:
         self.add("insert", 1)
         failed = self.add("insert", 1, ok=False)
-        for is_expiry, is_of_nodes in ((False, True), (False, False), (True, False)):
-            self.crashes.append(Crash(failed.start, failed.end, "mount1", is_expiry, is_of_nodes))
+        for is_expiry in (False, True):
+            self.crashes.append(Crash(failed.start, failed.end, "mount1", is_expiry))
         self.rejects("lost")
-
-    def test_only_an_earlier_mount_can_leave_it_unreadable(self) -> None:
-        failed = self.add("insert", 1, ok=False)
-        self.crashes.append(Crash(failed.start, failed.end, "mount2", is_of_nodes=True))
-        self.rejects("damaged", Run(UNREADABLE, 0, 1))
-        failed.mount = "mount2"
-        self.accepts(Run(UNREADABLE, 0, 1))
 
 
 class Progress(unittest.TestCase):

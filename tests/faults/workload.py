@@ -1,6 +1,6 @@
 """A program that runs one workload on one mount and logs each operation, until SIGTERM.
 
-    python3 -m faults.workload WORKLOAD DIRECTORY MOUNT NUMBER SEED LOG RELEASE
+    python3 -m faults.workload WORKLOAD DIRECTORY MOUNT NUMBER SEED LOG
 
 NUMBER is unique among all programs of a test.
 """
@@ -23,7 +23,6 @@ from .recorder import Recorder, call, libc, opened, write_content
 from .tools import Tools
 
 SYNCING_WORKLOADS = ("pages", "appends", "renames", "locks")
-# Mounts of earlier releases do not run these.
 HANDOVER_WORKLOADS = ("guarded", "markers", "sqlite")
 # These keep their mount from deferring changes, by fsync or by passing on a lock.
 FLUSHING_WORKLOADS = (*SYNCING_WORKLOADS, "guarded", "sqlite")
@@ -77,10 +76,7 @@ def _apply(fd: int, op: Op, unmap: contextlib.ExitStack) -> None:
 class Program:
     """Each public method performs one random step of the workload of that name."""
 
-    def __init__(self, directory: Path, recorder: Recorder, random: Random, release: str) -> None:
-        # Mounts of 0.1 split an append at the end of a page.
-        self._append_limits = (1,) if release == "0.1" else (4, 100, 400)
-        self._mapped_share = 0.3 if release == "current" else 0
+    def __init__(self, directory: Path, recorder: Recorder, random: Random) -> None:
         self._directory = directory
         self._recorder = recorder
         self._mount = recorder.mount
@@ -155,7 +151,7 @@ class Program:
             self._read(file, keep_open=self._random.random() < 0.5)
             return
         op = self._recorder.new("append", file)
-        op.length = self._random.randint(1, self._random.choice(self._append_limits))
+        op.length = self._random.randint(1, self._random.choice((4, 100, 400)))
         with self._recorder.logged(op):
             with opened(self._directory / file, os.O_WRONLY | os.O_APPEND | os.O_CREAT) as fd:
                 write_content(fd, op)
@@ -201,7 +197,7 @@ class Program:
         if op.kind != "truncate":
             op.offset = self._random.randrange(min(scale, 64))
         op.length = self._random.randint(0 if op.kind == "truncate" else 1, scale)
-        op.mapped = kind == "write" and self._random.random() < self._mapped_share
+        op.mapped = kind == "write" and self._random.random() < 0.3
         return op
 
     def _opened_for(self, change: Op) -> contextlib.AbstractContextManager[int]:
@@ -237,24 +233,21 @@ class Program:
                     os.close(fd)
 
 
-def main(workload: str, directory: str, mount: str, number: str, seed: str, log: str,
-         release: str) -> None:
+def main(workload: str, directory: str, mount: str, number: str, seed: str, log: str) -> None:
     stop_requests = []
     signal.signal(signal.SIGTERM, lambda *_: stop_requests.append(True))
     signal.signal(signal.SIGUSR1, lambda *_: None)
-    if release == "0.1":  # a signal interrupts a close on its mounts
-        signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGUSR1))
     random = Random(f"{seed} {number}")
     # The log's existence shows that the signal handlers are installed.
     recorder = Recorder(mount, int(number), Path(log))
     if workload in FLUSHING_WORKLOADS:
-        step = getattr(Program(Path(directory), recorder, random, release), workload)
+        step = getattr(Program(Path(directory), recorder, random), workload)
     elif workload == "markers":
         step = Markers(Path(directory), recorder, random).step
     else:
         local = Path(log).with_name(LOCAL_DIRECTORY)
         step = getattr(Tools(Path(directory), local, recorder, random), workload)
-    while not stop_requests and signal.SIGTERM not in signal.sigpending():
+    while not stop_requests:
         step()
         time.sleep(random.uniform(0, 0.12))
 

@@ -77,12 +77,6 @@ sized() {
     if is_long_form; then echo "$2"; else echo "$1"; fi
 }
 
-# The releases of the second and third mount, from EARLIER_MOUNTS: one or two of 0.1, 0.2 and 0.3.0,
-# or 1 for the last two.
-earlier_mounts() {
-    if [ "${EARLIER_MOUNTS:-}" = 1 ]; then echo 0.3.0 0.2; else echo "${EARLIER_MOUNTS:-}"; fi
-}
-
 # short_form_cluster NODES SHARDS: the size of the cluster in the short form. Six
 # nodes store data as ec:4+2, fewer as copies.
 short_form_cluster() {

@@ -5,7 +5,6 @@
 #
 #   coherence.sh BUILD-FOLDER [CALLS]
 #   SEED=s
-#   EARLIER_MOUNTS: mounts of earlier releases; see lib.sh
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 short_form_cluster 3 4
@@ -23,23 +22,8 @@ phase() {
     mv "$control/new" "$control/phase"
 }
 
-builds=("$build")
-read -ra releases <<<"current $(earlier_mounts)"
-for release in "${releases[@]:1}"; do
-    # shellcheck source=tests/mount/previous.bash
-    . "$helpers/previous.bash" "$release"
-    builds+=("$old")
-done
-
-# 0.1 has neither of the options that the others need to match it or to spread directories.
 do_mount() {
-    if [ -z "${EARLIER_MOUNTS:-}" ]; then
-        cluster mount "$work/mnt$1" "dir_placement=spread${options:+,$options}" >/dev/null
-    elif [ "${releases[$1]:-}" != 0.1 ]; then
-        with "${builds[$1]:-$build}" mount "$work/mnt$1" "dir_placement=spread,legacy_inode_numbers${options:+,$options}"
-    else
-        with "${builds[$1]}" mount "$work/mnt$1" "$options"
-    fi
+    cluster mount "$work/mnt$1" "dir_placement=spread${options:+,$options}" >/dev/null
 }
 
 pid_of() {

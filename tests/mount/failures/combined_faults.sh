@@ -8,7 +8,6 @@
 #
 # Without arguments: one lasting fault, then one of each kind in quick succession.
 # The cluster has K+M+1 nodes, and by default ec:4+2 and 2M+1 metadata replicas.
-# EARLIER_MOUNTS selects mounts of earlier releases: see lib.sh.
 #
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
@@ -43,17 +42,9 @@ fi
 [ -f "$build/tests/mount/libskew_clock.so" ] || fail "tests/mount/libskew_clock.so is not built"
 [ -x "$build/tests/bench/hdd" ] || fail "tests/bench/hdd is not built"
 
-# Earlier mounts fail an fsync whose blocks have been collected as orphans.
-orphan_after=${EARLIER_MOUNTS:+60}
-for release in $(earlier_mounts); do
-    # shellcheck source=tests/mount/previous.bash
-    . "$helpers/previous.bash" "$release"
-    set -- "$@" --earlier-mount "$release" "$old"
-done
-
 make_faulty_network
 make_config "id = 1234567812345678" "policy = $policy" "replicas = $replicas" "shards = 4" "dead_after = 10" \
-    "scrub_period = 30" "rewrite_after = 3" "orphan_after = ${orphan_after:-5}"
+    "scrub_period = 30" "rewrite_after = 3" "orphan_after = 5"
 for id in $(node_ids); do
     echo "reserve = 16M" >>"$work/cluster/node$id/storaged.conf"
 done
