@@ -8,7 +8,7 @@
 #   image               archive_server.sh in the OCI image, and its entry point
 #   podman              archive_podman.sh
 #   drill1, drill2...   archive_drill.sh with that many disks
-#   upgrade1...         the same, with a cluster that release 0.5.0 has created
+#   upgrade1...         the same, with a cluster that release 0.6.0 has created
 #   installer           archive_installer.sh
 #   arm64               a node and a mount under QEMU
 #   client              the archive of the client alone mounts the other one's server
@@ -173,7 +173,7 @@ drill[1-9]) "$here/archive_drill.sh" "$out"/gabion-[0-9]*-"$machine.tar.gz" "${2
 upgrade[1-9])
     needs_old_gateway=1
     # shellcheck source=tests/mount/previous.bash
-    . "$top/tests/mount/previous.bash" 0.5.0
+    . "$top/tests/mount/previous.bash" 0.6.0
     [ "$old" != "$build" ] || fail "this test needs the history of the repository"
     "$here/archive_drill.sh" "$out"/gabion-[0-9]*-"$machine.tar.gz" "${2#upgrade}" "$old"
     ;;

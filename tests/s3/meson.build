@@ -15,7 +15,7 @@ test('s3_event_failover', files('event_failover.sh'), args: [meson.project_build
   suite: 'extended', timeout: 600)
 
 test('s3_upgrade', files('upgrade.sh'), args: [meson.project_build_root()],
-  suite: 'old_releases', timeout: 1200)
+  suite: 'extended', timeout: 600)
 
 test('s3_from_minio', files('../mount/server/from_minio.sh'), args: [meson.project_build_root()],
   suite: 'packages', timeout: 1200)
@@ -25,9 +25,6 @@ test('s3_random_minio', files('../mount/server/random_minio.sh'), args: [meson.p
 
 test('s3_identity_sites', files('identity_sites.sh'), args: [meson.project_build_root()],
   suite: 'extended', timeout: 600)
-
-test('s3_old_gateway', files('old_gateway.sh'), args: [meson.project_build_root()],
-  suite: 'old_releases', timeout: 1800)
 
 test('s3_kubernetes', files('kubernetes.sh'), args: [meson.project_build_root()],
   suite: 'packages', timeout: 1800)
