@@ -4,7 +4,7 @@
 #
 #   archive_drill.sh ARCHIVE NUMBER-OF-DISKS [OLD-BUILD]
 #
-# OLD-BUILD is a build of release 0.5.0, which then creates the cluster.
+# OLD-BUILD is a build of release 0.6.0, which then creates the cluster.
 # shellcheck source=tests/install/over_usr.sh
 . "$(dirname "$0")/over_usr.sh"
 set -eu -o pipefail
@@ -188,17 +188,13 @@ install_again() {
     await_clients /usr/local/bin/gabion-fusefs
 }
 
-# That release does not notify systemd, and keeps its keys only on the disks.
 start_previous_release() {
-    local override=$root/etc/systemd/system/gabion-server.service.d/previous.conf
     cp "$old"/{ctl/gabion,storaged/gabion-storaged,gateway/gabion-s3,fusefs/gabion-fusefs} "$root/usr/local/bin"
-    printf '[Service]\nType=exec\n' >"$override"
     start_server
     wait_inside journalctl --unit gabion-server --grep 'Gabion is ready' || fail "the previous release does not start"
-    run 'mount -t gabion 127.0.0.1:/ /mnt/gabion -o identity=/srv/disk1/config/admin.pem; mkdir /mnt/gabion/files'
+    run 'mount -t gabion 127.0.0.1:/ /mnt/gabion -o identity=/var/lib/gabion-server/current/admin.pem; mkdir /mnt/gabion/files'
     store previous
     step "an upgrade from the previous release"
-    rm "$override"
     install_again open-in-previous
     run 'umount /mnt/gabion'
     await_health

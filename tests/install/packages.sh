@@ -12,7 +12,7 @@ set -eu -o pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$(realpath "${1:?usage: packages.sh BUILD-FOLDER [DIR]}")
 packages=$(realpath "${2:-$build/packages}")
-read -ra releases <<<"${EARLIER_PACKAGES:-0.5.0 0.4.0 0.3.0 0.2}"
+read -ra releases <<<"${EARLIER_PACKAGES:-0.6.0}"
 work=$(mktemp -d /var/tmp/gabion-test.XXXXXX)
 root=$work/root
 # shellcheck source=tests/install/machine.sh
@@ -205,14 +205,6 @@ await_level() {
         fail "the node of $release has not reached feature level $newest_level"
 }
 
-upgrade_under_old_mount() {
-    inside sh -euc "$install_new
-        cp -r /srv/earlier /mnt/gabion/after
-        umount /mnt/gabion" >"$work/said" 2>&1 || fail "upgrading under a mount of $release"
-    grep -q '/mnt/gabion: .* mount it again' "$work/said" || fail "the upgrade does not ask for a remount"
-    await_level
-}
-
 # On each of two mounts, a program holds a lock and writes all the time. systemd has made the second mount.
 upgrade_mounts_in_use() {
     local name
@@ -262,10 +254,7 @@ for release in "${releases[@]}"; do
         timeout 60 sh -c "until mount -t gabion host1:/ /mnt/gabion -o identity=/etc/gabion/admin.pem; do sleep 0.5; done"
         cp -r /srv/earlier /mnt/gabion/before
         sync /mnt/gabion/before/*' >"$work/said" 2>&1 || fail "a cluster of $release"
-    case $release in
-    0.2 | 0.3.0) upgrade_under_old_mount ;;
-    *) upgrade_mounts_in_use ;;
-    esac
+    upgrade_mounts_in_use
     inside sh -euc 'timeout 60 sh -c "until gabion snapshot create / upgraded; do sleep 0.5; done"
         mount -t gabion host1:/ /mnt/gabion -o identity=/etc/gabion/admin.pem
         diff -r /srv/earlier /mnt/gabion/before
