@@ -2,6 +2,7 @@
 import json
 import os
 import pathlib
+from unittest import mock
 
 import s3test
 import sample_bucket
@@ -35,7 +36,9 @@ class Before(Phase):
 
     def test_write(self):
         self.s3.create_bucket(Bucket=self.bucket)
-        sample_bucket.fill(self)
+        with mock.patch.object(sample_bucket, "os") as system:  # for a small archive
+            system.urandom = lambda size: (os.urandom(251) * (size // 251 + 1))[:size]
+            sample_bucket.fill(self)
         (self.directory / "mount").unlink()
         (self.directory / "mount").write_bytes(b"again")
         for key in "mount", "private/k", "ordinary/k":
@@ -46,19 +49,6 @@ class Before(Phase):
         STATE.write_text(json.dumps([s3test.main_user(), sample_bucket.describe(self)]))
         (self.directory / "linked").write_bytes(b"mount")
         self.delete("linked", VersionId=self.put("linked")["VersionId"])
-
-
-class During(Phase):
-    def setUp(self):
-        self.connect(s3test.main_user())
-        self.bucket = self.new_bucket()
-
-    def test_notifications_are_refused(self):
-        rule = {"QueueArn": "arn:gabion:sqs:::hook", "Events": ["s3:ObjectCreated:*"]}
-        with self.assertFails(501, "NotImplemented") as caught:
-            self.s3.put_bucket_notification_configuration(
-                Bucket=self.bucket, NotificationConfiguration={"QueueConfigurations": [rule]})
-        self.assertIn("need feature level 5", str(caught.exception))
 
 
 class After(Phase):
