@@ -168,29 +168,25 @@ test('fault_checker', find_program('python3'),
   workdir: meson.project_source_root() / 'tests', suite: 'unit')
 
 # The stored data of every release, and a running cluster of the newest one, which is built first.
-# The suite old_releases builds earlier ones, for which CI has no time.
+# The oldest one passes through all migrations, so CI cuts the power of that.
 releases = []
 foreach line : import('fs').read('../releases/list').strip().split('\n')
   releases += line.split()[0]
-  test('stored_' + releases[-1], files('upgrade/stored_release.sh'), args: [meson.project_build_root(), releases[-1]],
-    suite: 'upgrade', timeout: 600)
+  test('stored_' + releases[-1], files('upgrade/stored_release.sh'),
+    args: [meson.project_build_root(), releases[-1], releases.length() == 1 ? ['--power'] : []],
+    depends: hdd, suite: 'upgrade', timeout: 600)
+  if releases.length() > 1
+    test('stored_power_' + releases[-1], files('upgrade/stored_release.sh'),
+      args: [meson.project_build_root(), releases[-1], '--power'], depends: hdd, suite: 'extended', timeout: 600)
+  endif
 endforeach
-foreach release : [releases[-1], releases[-2], releases[0]]
-  test('from_' + release, files('upgrade/upgrade.sh'), args: [meson.project_build_root(), release],
-    suite: release == releases[-1] ? 'upgrade' : 'old_releases', priority: 100, timeout: 3600)
-endforeach
-test('upgrade_attributes', files('upgrade/upgrade_attributes.sh'), args: [meson.project_build_root()],
-  suite: 'old_releases', timeout: 3600)
+test('from_' + releases[-1], files('upgrade/upgrade.sh'), args: [meson.project_build_root()],
+  suite: 'upgrade', priority: 100, timeout: 3600)
 test('upgrade_parent', files('upgrade/upgrade_parent.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', timeout: 3600)
-test('upgrade_growth', files('upgrade/upgrade_growth.sh'), args: [meson.project_build_root()],
-  suite: 'old_releases', priority: 90, timeout: 3600)
 
 lift_retention = executable('lift_retention', 'lift_retention.c', dependencies: client)
 test('object_lock', files('security/object_lock.sh'), args: [meson.project_build_root()],
   depends: [lift_retention, skew_clock], suite: 'extended', priority: 35, timeout: 600)
 test('mount_versions', files('security/mount_versions.sh'), args: [meson.project_build_root()],
   suite: 'extended', timeout: 600)
-# The last release whose mounts report no closes.
-test('closes_of_0.4.0', files('events/command_events.sh'), args: [meson.project_build_root(), '0.4.0'],
-  suite: 'old_releases', timeout: 3600)

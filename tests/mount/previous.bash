@@ -1,14 +1,13 @@
-# Sourced after lib.sh by the tests of upgrades, with the number or commit of an earlier
-# release as its argument. Sets $old to the build folder of that release, which is
+# Sourced after lib.sh by the tests of upgrades, with the number of a release from 0.6.0
+# on as its argument. Sets $old to the build folder of that release, which is
 # built from git unless GABION_PREVIOUS_BUILD names a build to use instead.
 # Its gateway is built only if $needs_old_gateway is set, and gabion-transfer with $needs_old_transfer.
 #
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2034,SC2154
 
 # shellcheck source=tests/releases/releases.bash
 . "$top/tests/releases/releases.bash"
 previous=$(commit_of "$1")
-previous=${previous:-$1}
 
 build_previous() {
     local source=$build/previous/$previous
@@ -41,37 +40,7 @@ else
     echo "SKIP: commit $previous is not in this checkout's history: testing restarts only"
 fi
 
-# Whether $old has no feature levels. `gabion shards` came with them.
-old_is_92a8e1c() {
-    ! "$old/ctl/gabion" shards --help >/dev/null 2>&1
-}
-
-# The feature level that a cluster of $old reaches.
-old_level() {
-    if [ "$old" = "$build" ]; then
-        echo "$newest_level"
-    elif old_is_92a8e1c; then
-        echo 0
-    elif [[ $("$old/ctl/gabion" --version) == *0.1.0* ]]; then # as 0.2 reports
-        echo 2
-    else
-        level_of "$("$old/ctl/gabion" --version | grep -Eom1 '[0-9]+(\.[0-9]+){2}')"
-    fi
-}
-
 # with BUILD COMMAND...: dev-cluster, with the programs of that build
 with() {
     build=$1 cluster "${@:2}" >/dev/null
-}
-
-is_over_quota() {
-    [[ $(dd if=/dev/urandom of="$(mktemp -up "$1")" bs=1M count=1 conv=fsync 2>&1) == *"quota exceeded"* ]]
-}
-
-# check_usage DIR: what the old release has written there counts for du and for a quota
-check_usage() {
-    await_du "$mnt" /
-    gabion quota set "$1" --bytes 1M >/dev/null
-    wait_until 60 is_over_quota "$1" || fail "the quota does not apply: $(gabion quota list)"
-    gabion quota remove "$1" >/dev/null
 }

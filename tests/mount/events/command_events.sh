@@ -1,8 +1,6 @@
 #!/bin/bash
-# What listeners and running programs notice of a rollback, a receive, a restore and a conversion, of
-# two mounts that write one file, and of the writes of an earlier release's mount.
-#
-#   command_events.sh BUILD-FOLDER [RELEASE]    with a release, only that mount is tested
+# What listeners and running programs notice of a rollback, a receive, a restore and a conversion, and
+# of two mounts that write one file.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../lib.sh" "$@"
 N_NODES=1 N_SHARDS=2
@@ -150,31 +148,7 @@ check_two_writers() {
     end_watch 'close-write (new|link)'
 }
 
-check_old_mount() {
-    # shellcheck source=tests/mount/previous.bash
-    . "$helpers/previous.bash" "$1"
-    mkdir "$work/old" "$mnt/inbox"
-    "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$work/old" -f -o "identity=$GABION_IDENTITY,log_file=$work/old.log" &
-    loads+=($!)
-    wait_until 60 test -d "$work/old/inbox"
-    watch inbox
-    exec 5>"$work/old/inbox/slow"
-    echo half >&5
-    sync "$work/old/inbox/slow"
-    echo whole >"$work/old/inbox/quick"
-    has_event "close-write quick"
-    ! grep "close-write slow" "$work/events" || fail "the file is still open"
-    exec 5>&-
-    has_event "close-write slow"
-    [ "$(cat "$work/old/inbox/slow" "$mnt/inbox/quick")" = $'half\nwhole' ] || fail "the files have changed"
-    end_watch 'delete|gap'
-}
-
 up_and_mount
-if [ $# -gt 1 ]; then
-    check_old_mount "$2"
-else
-    check_commands
-    check_replaced_directory
-    check_two_writers
-fi
+check_commands
+check_replaced_directory
+check_two_writers

@@ -27,7 +27,7 @@ cluster mount "$work/other" >/dev/null
 # The parent stays at the release that has started it.
 old=$build
 # shellcheck source=tests/mount/previous.bash
-! is_long_form || . "$helpers/previous.bash" 0.4.0
+! is_long_form || . "$helpers/previous.bash" 0.6.0
 ln -s "$old/fusefs/gabion-fusefs" "$work/program"
 "$work/program" "$GABION_CLUSTER:/" "$mnt" -o "$options"
 ln -sf "$build/fusefs/gabion-fusefs" "$work/program"

@@ -17,6 +17,8 @@ short_form_cluster 6 2
 . "$top/tests/releases/releases.bash"
 # shellcheck source=tests/mount/previous.bash
 . "$helpers/previous.bash" "${2:-$newest_release}"
+# shellcheck source=tests/mount/upgrade/old_data.bash
+. "$here/old_data.bash"
 
 # replace NODE BUILD: as installing a package does
 replace() {
@@ -32,11 +34,9 @@ write_files() {
     mkdir "$mnt/kept" "$mnt"/kept/{coded,copies,encrypted}
     "$old/ctl/gabion" policy "$mnt/kept/copies" copies:3
     "$old/ctl/gabion" policy "$mnt/kept/encrypted" default,encrypted
-    if ! old_is_92a8e1c; then
-        mkdir "$mnt/kept/compressed"
-        wait_until 60 "$old/ctl/gabion" policy "$mnt/kept/compressed" default,zstd
-        seq 300000 >"$mnt/kept/compressed/text"
-    fi
+    mkdir "$mnt/kept/compressed"
+    wait_until 60 "$old/ctl/gabion" policy "$mnt/kept/compressed" default,zstd
+    seq 300000 >"$mnt/kept/compressed/text"
     for dir in "$mnt"/kept/*; do
         for size in 100 16384 300000 1100000 $(sized "" 3000000); do
             head -c "$size" /dev/urandom >"$dir/$size"
@@ -55,21 +55,7 @@ check_files() {
     python3 "$helpers/failover_check.py" "$mnt/load" "$work/journal" || fail "$1 misses writes"
 }
 
-# Only a segment that has a successor is compacted.
-begin_next_segment() {
-    local dir=$work/cluster/node$1/data/blocks/segments last
-    last=$(basename -a "$dir"/*.seg | tail -n 1)
-    touch "$dir/$(printf %016x $((16#${last:0:16} + 1)))${last:16}"
-}
-
-old_segments_are_gone() {
-    local segment
-    for segment in "${old_segments[@]}"; do
-        [ ! -e "$segment" ] || return 1
-    done
-}
-
-# stat shows other numbers for the inodes of 0.1.
+# stat shows other numbers.
 inode_of_size() {
     local db
     for db in "$work"/cluster/node*/data/meta/shard-*.db; do
@@ -113,13 +99,14 @@ superblock_formats() {
 }
 
 with "$old" up --shards "$N_SHARDS"
-level=$(old_level)
-[ "$level" -eq 0 ] || wait_until 120 shards_have_level "$level" || fail "the old feature level does not rise"
+level=$(level_of "${2:-$newest_release}")
+[ "$old" != "$build" ] || level=$newest_level
+wait_until 120 shards_have_level "$level" || fail "the old feature level does not rise"
 old_format=$(superblock_formats)
 with "$old" mount "$mnt"
 write_files
 old_segments=("$work"/cluster/node5/data/blocks/segments/*.seg)
-[ "$level" -lt 3 ] || build=$old gabion snapshot create /kept old
+build=$old gabion snapshot create /kept old
 mkdir -p "$work/journal" "$mnt/load/shared"
 # A new mount works beside the old one, at first with old nodes alone.
 cluster mount "$work/new" dir_placement=spread >/dev/null
@@ -137,13 +124,7 @@ replace 2 "$old"
 replace 2 "$build"
 [ "$(superblock_formats)" = "$old_format" ] ||
     fail "formats changed beside an old node: $(superblock_formats)"
-if [ "$level" -lt 3 ]; then
-    expect_error "upgrade all nodes" gabion snapshot create /kept early
-    snapshots=(upgraded)
-else
-    wait_until 120 gabion snapshot create /kept early || fail "no snapshot beside an old node"
-    snapshots=(old early upgraded)
-fi
+wait_until 120 gabion snapshot create /kept early || fail "no snapshot beside an old node"
 replace 6 "$build"
 wait_until 120 shards_have_level "$newest_level" || fail "the shards are not migrated"
 [ "$(superblock_formats)" = $((2 + newest_level)) ] ||
@@ -174,41 +155,9 @@ fingerprint "$mnt/kept" >"$work/kept"
 with "$old" umount "$mnt"
 cluster mount "$mnt" >/dev/null
 check_files "a new mount"
-for name in "${snapshots[@]}"; do
+for name in old early upgraded; do
     fingerprint "$mnt/kept/.snapshots/$name" | diff "$work/snapshot" - || fail "snapshot $name has changed"
 done
-check_usage "$mnt/kept"
+check_usage /
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
-
-if old_is_92a8e1c; then
-    echo "an old mount fails to read compressed files, and does not damage them"
-    mkdir "$mnt/kept/zstd"
-    "$build/ctl/gabion" policy "$mnt/kept/zstd" default,zstd
-    seq 300000 | tee "$work/text" "$mnt"/kept/zstd/{text,appended} >/dev/null
-    echo inline >"$mnt/kept/zstd/small"
-    cluster umount "$mnt" >/dev/null
-    with "$old" mount "$mnt"
-    [ "$(cat "$mnt/kept/zstd/small")" = inline ] || fail "an old mount cannot read inline data there"
-    expect_error "Operation not supported" cat "$mnt/kept/zstd/text"
-    must_log "cannot read a compressed file"
-    echo more >>"$mnt/kept/zstd/appended"
-    cp "$work/text" "$mnt/kept/zstd/new"
-    mv "$mnt"/kept/zstd "$mnt/zstd"
-    fingerprint "$mnt/kept/coded" >/dev/null || fail "an old mount cannot read other files"
-    with "$old" umount "$mnt"
-    cluster mount "$mnt" >/dev/null
-    for name in text new; do
-        cmp "$work/text" "$mnt/zstd/$name" || fail "$name is damaged"
-    done
-    { cat "$work/text" && echo more; } | cmp - "$mnt/zstd/appended" || fail "the append has damaged the file"
-fi
 check_old_segments
-
-if [ "$level" -lt 5 ]; then
-    echo "tiers wait for the old mounts, and then exclude them"
-    with "$old" mount "$work/new"
-    expect_error "first upgrade 1 of the mounts" gabion policy /kept copies:3 --cold ec:2+2
-    with "$old" umount "$work/new"
-    wait_until 60 gabion policy /kept copies:3 --cold ec:2+2 || fail "tiers are still refused"
-    expect_error "upgrade" "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 3)):/" "$work/new" -o "identity=$GABION_IDENTITY"
-fi
