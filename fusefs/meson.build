@@ -22,6 +22,6 @@ foreach type : ['gabion', 'fuse.gabion', 'fuseblk.gabion']
     pointing_to: '..' / get_option('bindir') / 'gabion-fusefs')
 endforeach
 executable('umount.fuse.gabion', 'umount.c', 'system/bdi.c',
-  include_directories: root, install: true, install_dir: get_option('sbindir'))
+  dependencies: common, install: true, install_dir: get_option('sbindir'))
 install_symlink('umount.fuseblk.gabion', install_dir: get_option('sbindir'),
   pointing_to: 'umount.fuse.gabion')

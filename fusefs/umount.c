@@ -11,7 +11,6 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <poll.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,6 +23,7 @@
 #include <unistd.h>
 
 #include "common/err.h"
+#include "common/thread/spawn.h"
 #include "fusefs/ops/flush_request.h"
 #include "fusefs/ops/sync_gate_call.h"
 #include "fusefs/system/bdi.h"
@@ -145,23 +145,18 @@ static bool save(const char *dir, struct server *ret_server)
  * code. */
 static int unmount(int argc, char **argv)
 {
-    char name[] = "umount";
-    char internal[] = "-i";
-    char **words = calloc((size_t)argc + 2, sizeof *words);
-    int status = -1;
-    pid_t pid;
+    const char **words = calloc((size_t)argc + 2, sizeof *words);
+    int status;
 
     if (words == NULL) {
         return EXIT_SYSTEM;
     }
-    words[0] = name;
-    words[1] = internal;
+    words[0] = "umount";
+    words[1] = "-i";
     memcpy(words + 2, argv + 1, (size_t)argc * sizeof *words);
-    if (posix_spawnp(&pid, name, NULL, NULL, words, environ) == 0) {
-        (void)waitpid(pid, &status, 0);
-    }
+    status = spawn_run(&(struct spawn){ .argv = words });
     free(words);
-    return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SYSTEM;
+    return status >= 0 && WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SYSTEM;
 }
 
 static bool is_in_table(const struct server *server)

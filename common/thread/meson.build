@@ -5,6 +5,7 @@ common_sources += files(
   'parallel.c',
   'process.c',
   'shared_worker.c',
+  'spawn.c',
   'spin.c',
   'thread_pool.c',
   'ticket_lock.c',

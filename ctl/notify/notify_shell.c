@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -12,6 +11,7 @@
 #include "common/fd_io.h"
 #include "common/memory/arena.h"
 #include "common/thread/backoff.h"
+#include "common/thread/spawn.h"
 
 #define POLL_MS 20
 #define SUBJECT "GABION_SUBJECT="
@@ -38,56 +38,32 @@ static char **make_environment(struct arena *arena, const struct notice *notice)
     return list;
 }
 
-/* The process gets a group of its own, and none of the caller's signal settings
- * or further descriptors. */
-static int spawn(char **argv, char **variables, int input, pid_t *ret_pid)
-{
-    posix_spawn_file_actions_t actions;
-    posix_spawnattr_t attributes;
-    sigset_t signals;
-    int rc;
-
-    (void)posix_spawnattr_init(&attributes);
-    (void)sigemptyset(&signals);
-    (void)posix_spawnattr_setsigmask(&attributes, &signals);
-    (void)sigaddset(&signals, SIGPIPE);
-    (void)posix_spawnattr_setsigdefault(&attributes, &signals);
-    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID |
-                                                    POSIX_SPAWN_SETSIGMASK |
-                                                    POSIX_SPAWN_SETSIGDEF);
-    (void)posix_spawn_file_actions_init(&actions);
-    rc = -posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
-    if (rc == 0) {
-        rc = -posix_spawn_file_actions_addclosefrom_np(&actions,
-                                                       STDERR_FILENO + 1);
-    }
-    if (rc == 0) {
-        rc = -posix_spawn(ret_pid, NOTIFY_SHELL, &actions, &attributes, argv,
-                          variables);
-    }
-    (void)posix_spawn_file_actions_destroy(&actions);
-    (void)posix_spawnattr_destroy(&attributes);
-    return rc;
-}
-
 /* The input is a file in memory: a pipe would block if the command did not read
- * it, and the disks may be full or dead. */
+ * it, and the disks may be full or dead. The process gets a group of its own,
+ * and none of the caller's signal settings or further descriptors. */
 static int start(const char *command,
                  const struct notice *notice,
                  pid_t *ret_pid)
 {
     struct arena arena = { 0 };
-    char *argv[] = { arena_strdup(&arena, "sh"), arena_strdup(&arena, "-c"),
-                     arena_strdup(&arena, command), NULL };
+    const char *const argv[] = { "sh", "-c", command, NULL };
     const char *text =
         arena_printf(&arena, "%s\n\n%s", notice->subject.text,
                      notice->details != NULL ? notice->details : "");
     int input = memfd_create("notice", MFD_CLOEXEC);
     int rc = input >= 0 ? fd_pwrite_all(input, text, strlen(text), 0) : -errno;
+    const struct spawn shell = {
+        .argv = argv,
+        .program = NOTIFY_SHELL,
+        .variables = make_environment(&arena, notice),
+        .fds = &(struct spawn_fd){ input, STDIN_FILENO },
+        .n_fds = 1,
+        .close_from = STDERR_FILENO + 1,
+        .flags =
+            POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF,
+    };
 
-    if (rc == 0) {
-        rc = spawn(argv, make_environment(&arena, notice), input, ret_pid);
-    }
+    rc = rc != 0 ? rc : spawn_start(&shell, ret_pid);
     if (input >= 0) {
         (void)close(input);
     }

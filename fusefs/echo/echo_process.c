@@ -17,7 +17,6 @@
 
 int echo_process_start(struct echo_process *process)
 {
-    char name[] = ECHO_NAME;
     int pair[2];
     pid_t pid;
     int rc;
@@ -28,7 +27,7 @@ int echo_process_start(struct echo_process *process)
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) {
         return -errno;
     }
-    rc = companion_spawn(name, &pair[1], 1, &pid);
+    rc = companion_spawn(ECHO_NAME, &pair[1], 1, &pid);
     (void)close(pair[1]);
     if (rc != 0) {
         (void)close(pair[0]);

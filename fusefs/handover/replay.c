@@ -3,10 +3,10 @@
 #include <errno.h>
 #include <pthread.h>
 #include <signal.h>
-#include <spawn.h>
 #include <unistd.h>
 
 #include "common/log.h"
+#include "common/thread/spawn.h"
 #include "fusefs/process/succession.h"
 
 #include "client/api/fs_journal.h"
@@ -24,26 +24,16 @@ int replay_start(const struct options *options,
                  pid_t *ret_pid)
 {
     const char *identity = options->client.identity;
-    struct arena arena = { 0 };
-    char *argv[N_ARGUMENTS + 1] = {
-        arena_strdup(&arena, REPLAY_NAME),
-        [ARGUMENT_JOURNAL] = arena_strdup(&arena, path),
-        [ARGUMENT_SOURCE] = arena_strdup(&arena, options->source),
-        [ARGUMENT_IDENTITY] =
-            arena_strdup(&arena, identity != NULL ? identity : ""),
+    const char *const argv[N_ARGUMENTS + 1] = {
+        REPLAY_NAME,
+        [ARGUMENT_JOURNAL] = path,
+        [ARGUMENT_SOURCE] = options->source,
+        [ARGUMENT_IDENTITY] = identity != NULL ? identity : "",
     };
-    posix_spawn_file_actions_t files;
-    int rc;
 
-    (void)posix_spawn_file_actions_init(&files);
-    rc = posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
-    if (rc == 0) {
-        rc =
-            posix_spawn(ret_pid, "/proc/self/exe", &files, NULL, argv, environ);
-    }
-    (void)posix_spawn_file_actions_destroy(&files);
-    arena_close(&arena);
-    return -rc;
+    return spawn_start(&(struct spawn){ argv, "/proc/self/exe",
+                                        .close_from = STDERR_FILENO + 1 },
+                       ret_pid);
 }
 
 static bool is_interrupted(void)

@@ -314,8 +314,6 @@ static bool await_end(struct mountpoint_line *own)
 void mount_share_stay(struct mount *mount)
 {
     const struct options *options = mount->options;
-    char program[] = "sync";
-    char file_system[] = "-f";
 
     assert(mount->share.has_joined && !mount->own.is_shared);
     daemon_ready(mount->daemon, options->log_file != NULL);
@@ -326,7 +324,7 @@ void mount_share_stay(struct mount *mount)
         int rc = mountpoint_locate(&mount->own);
 
         if (rc == 0 || rc == -EBUSY) {
-            (void)mountpoint_run(program, file_system, mount->own.path);
+            (void)mountpoint_run("sync", "-f", mount->own.path);
         }
         if (rc == 0) {
             (void)mountpoint_detach(mount->own.path);

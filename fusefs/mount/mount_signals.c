@@ -38,20 +38,14 @@ static bool unmount(const struct mount *mount,
                     struct mountpoint_line *line,
                     bool lazy)
 {
-    char program[] = "fusermount3";
-    char now[] = "-u";
-    char later[] = "-uz";
-
     return locate(mount, line) == 0 &&
-           mountpoint_run(program, lazy ? later : now, line->path);
+           mountpoint_run("fusermount3", lazy ? "-uz" : "-u", line->path);
 }
 
 /* The mount is busy. Write back mapped pages, then detach it lazily. */
 static void unmount_busy(const struct mount *mount,
                          struct mountpoint_line *line)
 {
-    char program[] = "sync";
-    char file_system[] = "-f";
     int rc = locate(mount, line);
 
     if (rc != 0 && rc != -EBUSY) {
@@ -61,7 +55,7 @@ static void unmount_busy(const struct mount *mount,
         return;
     }
     log_warn("mount is busy, detaching it mountpoint=%s", line->path);
-    (void)mountpoint_run(program, file_system, line->path);
+    (void)mountpoint_run("sync", "-f", line->path);
     if (!unmount(mount, line, true)) {
         log_warn(
             "cannot detach the mount, it is now disconnected: unmount the "

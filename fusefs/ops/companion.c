@@ -4,39 +4,35 @@
 #include <errno.h>
 #include <pthread.h>
 #include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+#include "common/thread/spawn.h"
 
 union control {
     char bytes[CMSG_SPACE(COMPANION_FDS_MAX * sizeof(int))];
     size_t alignment;
 };
 
-int companion_spawn(char *name, const int *fds, int n_fds, pid_t *ret_pid)
+int companion_spawn(const char *name, const int *fds, int n_fds, pid_t *ret_pid)
 {
-    char *argv[] = { name, NULL };
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attr;
-    int rc;
+    struct spawn_fd copies[STDERR_FILENO + 2];
+    const struct spawn companion = {
+        .argv = (const char *const[]){ name, NULL },
+        .program = "/proc/self/exe",
+        .directory = "/",
+        .fds = copies,
+        .n_fds = (size_t)n_fds,
+        .close_from = n_fds,
+        .flags = POSIX_SPAWN_SETSID,
+    };
 
-    assert(n_fds <= STDERR_FILENO + 2);
-    (void)posix_spawn_file_actions_init(&files);
-    (void)posix_spawnattr_init(&attr);
-    rc = posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSID);
-    for (int i = 0; rc == 0 && i < n_fds; i++) {
-        rc = posix_spawn_file_actions_adddup2(&files, fds[i], i);
+    assert(n_fds > 0 && n_fds <= STDERR_FILENO + 2);
+    for (int i = 0; i < n_fds; i++) {
+        copies[i] = (struct spawn_fd){ fds[i], i };
     }
-    rc = rc != 0 ? rc : posix_spawn_file_actions_addclosefrom_np(&files, n_fds);
-    rc = rc != 0 ? rc : posix_spawn_file_actions_addchdir_np(&files, "/");
-    if (rc == 0) {
-        rc = posix_spawn(ret_pid, "/proc/self/exe", &files, &attr, argv,
-                         environ);
-    }
-    (void)posix_spawnattr_destroy(&attr);
-    (void)posix_spawn_file_actions_destroy(&files);
-    return -rc;
+    return spawn_start(&companion, ret_pid);
 }
 
 void companion_begin(const char *name)

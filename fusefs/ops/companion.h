@@ -10,7 +10,7 @@
  * descriptors, which must be above 2, get the numbers from 0 on, and
  * it has no others. It gets its own session, to survive a signal to the process
  * group. `ret_pid` may be NULL. Errors: those of posix_spawn(3) */
-MUST_CHECK int companion_spawn(char *name,
+MUST_CHECK int companion_spawn(const char *name,
                                const int *fds,
                                int n_fds,
                                pid_t *ret_pid);

@@ -136,7 +136,6 @@ void stat_child_run(void)
 /* An earlier child, if any, has closed its socket and is about to end. */
 static bool start_child_locked(void)
 {
-    char name[] = STAT_CHILD_NAME;
     int pair[2];
 
     if (child_socket >= 0) {
@@ -147,7 +146,7 @@ static bool start_child_locked(void)
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) {
         return false;
     }
-    if (companion_spawn(name, &pair[1], 1, &child_pid) == 0) {
+    if (companion_spawn(STAT_CHILD_NAME, &pair[1], 1, &child_pid) == 0) {
         child_socket = pair[0];
     } else {
         (void)close(pair[0]);

@@ -232,7 +232,6 @@ static int arm(struct sync_gate *gate, uint64_t n_visits)
 
 static int spawn(struct sync_gate *gate)
 {
-    char name[] = GATE_NAME;
     int pair[2];
     int rc;
 
@@ -243,7 +242,7 @@ static int spawn(struct sync_gate *gate)
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) {
         return -errno;
     }
-    rc = companion_spawn(name, &pair[1], 1, &gate->child.pid);
+    rc = companion_spawn(GATE_NAME, &pair[1], 1, &gate->child.pid);
     (void)close(pair[1]);
     LOCK_GUARD(&gate->lock);
     gate->socket = pair[0];

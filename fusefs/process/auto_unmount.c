@@ -16,20 +16,19 @@ static int lifeline REBUILT = -1;
 
 int auto_unmount_start(struct errmsg *msg)
 {
-    char name[] = AUTO_UNMOUNT_NAME;
     int ends[2];
     int rc;
 
     assert(lifeline < 0);
     if (pipe(ends) == 0) { /* NOLINT(android-cloexec-pipe): it is inherited */
         lifeline = ends[1];
-        rc = companion_spawn(name, ends, 1, NULL);
+        rc = companion_spawn(AUTO_UNMOUNT_NAME, ends, 1, NULL);
         (void)close(ends[0]);
     } else {
         rc = -errno;
     }
     if (rc != 0) {
-        errmsg_set(msg, "cannot start %s: %s", name, err_text(rc));
+        errmsg_set(msg, "cannot start " AUTO_UNMOUNT_NAME ": %s", err_text(rc));
     }
     return rc;
 }

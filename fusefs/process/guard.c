@@ -94,7 +94,6 @@ static int open_abort(unsigned connection)
 
 static int spawn(int target_fd, int parent_fd, int session_fd, pid_t *ret_guard)
 {
-    char name[] = GUARD_NAME;
     const int fds[] = { open("/proc/self/status", O_RDONLY | O_CLOEXEC),
                         target_fd, parent_fd, session_fd };
     int n_fds = session_fd >= 0 ? 4 : 3;
@@ -104,7 +103,7 @@ static int spawn(int target_fd, int parent_fd, int session_fd, pid_t *ret_guard)
     if (fds[0] < 0) {
         return -errno;
     }
-    rc = companion_spawn(name, fds, n_fds, ret_guard);
+    rc = companion_spawn(GUARD_NAME, fds, n_fds, ret_guard);
     (void)close(fds[0]);
     return rc;
 }

@@ -6,8 +6,6 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/auxv.h>
@@ -20,6 +18,7 @@
 #include <unistd.h>
 
 #include "common/fd_io.h"
+#include "common/thread/spawn.h"
 #include "fusefs/options/changes.h"
 #include "fusefs/options/options.h"
 #include "fusefs/system/path_walk.h"
@@ -371,37 +370,33 @@ int succession_spawn(const struct succession *succession,
                      pid_t *ret_pid)
 {
     struct arena arena = { 0 };
-    char **argv = ARENA_NEW(&arena, char *, (size_t)succession->argc + 2);
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attr;
-    sigset_t none;
-    int rc = 0;
+    const char **argv =
+        ARENA_NEW(&arena, const char *, (size_t)succession->argc + 2);
+    struct spawn_fd fds[SUCCESSION_N_FDS];
+    const struct spawn successor = {
+        .argv = argv,
+        .program = program,
+        .variables = clean_environment(succession, &arena),
+        .fds = fds,
+        .n_fds = SUCCESSION_N_FDS,
+        .flags = POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK,
+    };
+    int rc;
 
     assert(succession->fds[SUCCESSION_DEVICE] >= 0 &&
            succession->fds[SUCCESSION_ORIGIN] >= 0);
     memcpy(argv + 1, succession->argv, (size_t)succession->argc * sizeof *argv);
     argv[0] = argv[1];
-    argv[1] = arena_strdup(&arena, OPTION);
-    (void)sigemptyset(&none);
-    (void)posix_spawnattr_init(&attr);
-    (void)posix_spawnattr_setsigmask(&attr, &none);
-    (void)posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETPGROUP |
-                                              POSIX_SPAWN_SETSIGMASK);
-    (void)posix_spawn_file_actions_init(&files);
-    for (size_t i = 0; rc == 0 && i < SUCCESSION_N_FDS; i++) {
+    argv[1] = OPTION;
+    for (size_t i = 0; i < SUCCESSION_N_FDS; i++) {
         int fd = succession->fds[i];
 
         argv[1] = arena_printf(&arena, "%s%s%d", argv[1], i > 0 ? "," : "", fd);
-        rc = fd >= 0 ? posix_spawn_file_actions_adddup2(&files, fd, fd) : 0;
+        fds[i] = (struct spawn_fd){ fd, fd };
     }
-    if (rc == 0) {
-        rc = posix_spawn(ret_pid, program, &files, &attr, argv,
-                         clean_environment(succession, &arena));
-    }
-    (void)posix_spawn_file_actions_destroy(&files);
-    (void)posix_spawnattr_destroy(&attr);
+    rc = spawn_start(&successor, ret_pid);
     arena_close(&arena);
-    return -rc;
+    return rc;
 }
 
 bool succession_is_connected(const struct succession *succession)

@@ -6,7 +6,6 @@
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,6 +24,7 @@
 #include "common/config.h"
 #include "common/log.h"
 #include "common/text/path.h"
+#include "common/thread/spawn.h"
 
 #define FUSE_DEVICE        "/dev/fuse"
 #define FUSE_DEVICE_NUMBER makedev(10, 229)
@@ -468,29 +468,19 @@ int mountpoint_take_descriptor(const char *path,
     return 0;
 }
 
-bool mountpoint_run(char *program, char *option, const char *mountpoint)
+bool mountpoint_run(const char *program,
+                    const char *option,
+                    const char *mountpoint)
 {
-    char end[] = "--";
-    char *path = strdup(mountpoint);
-    char *argv[] = { program, option, end, path, NULL };
-    int status = -1;
-    pid_t pid;
+    const char *const argv[] = { program, option, "--", mountpoint, NULL };
 
-    if (path != NULL &&
-        posix_spawnp(&pid, program, NULL, NULL, argv, environ) == 0) {
-        (void)waitpid(pid, &status, 0);
-    }
-    free(path);
-    return status == 0;
+    return spawn_run(&(struct spawn){ .argv = argv }) == 0;
 }
 
 bool mountpoint_detach(const char *path)
 {
-    char program[] = "fusermount3";
-    char lazy[] = "-uz";
-
     return umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0 ||
-           mountpoint_run(program, lazy, path);
+           mountpoint_run("fusermount3", "-uz", path);
 }
 
 int mountpoint_open_private(const char *type, const char *const *options)

@@ -52,7 +52,9 @@ void mountpoint_explain_used(const char *path, struct errmsg *msg);
 /* Run a program with the mount point as its last argument, and return whether
  * it succeeded. A client must not access its own mount: if it were killed
  * meanwhile, it could not exit before replying to itself. */
-bool mountpoint_run(char *program, char *option, const char *mountpoint);
+bool mountpoint_run(const char *program,
+                    const char *option,
+                    const char *mountpoint);
 
 /* Unmount lazily. Returns whether that has succeeded. */
 bool mountpoint_detach(const char *path);

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -13,6 +12,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/spawn.h"
 #include "fusefs/process/daemon.h"
 #include "fusefs/system/manager.h"
 #include "fusefs/system/manager_unit.h"
@@ -61,18 +61,13 @@ static bool is_near_limit(struct cover *cover)
 /* Returns 0, or the exit code after a failure. */
 static int start_command(struct cover *cover)
 {
-    posix_spawnattr_t attr;
-    sigset_t none;
+    const struct spawn command = { (const char *const *)cover->succession->argv,
+                                   cover->succession->origin->program,
+                                   .flags = POSIX_SPAWN_SETSIGMASK };
     int rc;
 
     assert(cover->command == 0);
-    (void)sigemptyset(&none);
-    (void)posix_spawnattr_init(&attr);
-    (void)posix_spawnattr_setsigmask(&attr, &none);
-    (void)posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSIGMASK);
-    rc = -posix_spawn(&cover->command, cover->succession->origin->program, NULL,
-                      &attr, cover->succession->argv, environ);
-    (void)posix_spawnattr_destroy(&attr);
+    rc = spawn_start(&command, &cover->command);
     if (rc != 0) {
         log_error("cannot start the client error=\"%s\"", err_exec_text(rc));
         return DAEMON_EXIT_MOUNT;

@@ -108,6 +108,7 @@ unit_tests = {
   'common/rpc/test_rpc_stop.c': ['lib/rpc_world.c'],
   'common/rpc/test_rpc_stream.c': ['lib/express_hook.c', 'lib/identity_files.c'],
   'common/rpc/test_rpc_trouble.c': ['lib/rpc_world.c'],
+  'common/thread/test_spawn.c': [],
   'common/thread/test_spin.c': [],
   'common/thread/test_thread_pool.c': [],
   'common/thread/test_ticket_lock.c': [],
