@@ -2,9 +2,6 @@
 
 #include <assert.h>
 #include <fcntl.h>
-#include <signal.h>
-#include <spawn.h>
-#include <stdint.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
@@ -13,6 +10,7 @@
 
 #include "cli/failure.h"
 #include "common/fd_io.h"
+#include "common/thread/spawn.h"
 
 #define WORDS_MAX 12
 
@@ -37,37 +35,15 @@ const char *tool_path(struct call *call, const char *path)
     return arena_printf(&call->arena, "%s/%s", call->driver->directory, path);
 }
 
-/* Returns 0 or a positive errno. */
-static int spawn(const char *const *argv,
-                 struct outputs outputs,
-                 int locks,
-                 pid_t *ret_pid)
+/* Returns the wait status, or a negative errno. */
+static int run(const char *const *argv, struct outputs outputs, int locks)
 {
-    const int copies[][2] = { { outputs.out, STDOUT_FILENO },
-                              { outputs.err, STDERR_FILENO },
-                              { locks, locks } };
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attributes;
-    sigset_t none;
-    int error = 0;
+    const struct spawn_fd fds[] = { { outputs.out, STDOUT_FILENO },
+                                    { outputs.err, STDERR_FILENO },
+                                    { locks, locks } };
 
-    /* These cannot fail in glibc. */
-    (void)posix_spawn_file_actions_init(&files);
-    (void)posix_spawnattr_init(&attributes);
-    (void)sigemptyset(&none);
-    (void)posix_spawnattr_setsigmask(&attributes, &none);
-    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
-    for (size_t i = 0; error == 0 && i < (locks >= 0 ? 3u : 2u); i++) {
-        error = posix_spawn_file_actions_adddup2(&files, copies[i][0],
-                                                 copies[i][1]);
-    }
-    if (error == 0) {
-        error = posix_spawnp(ret_pid, argv[0], &files, &attributes,
-                             (char *const *)(uintptr_t)argv, environ);
-    }
-    (void)posix_spawnattr_destroy(&attributes);
-    (void)posix_spawn_file_actions_destroy(&files);
-    return error;
+    return spawn_run(&(struct spawn){ argv, .fds = fds, .n_fds = 3,
+                                      .flags = POSIX_SPAWN_SETSIGMASK });
 }
 
 /* The command's last line is its error. */
@@ -114,10 +90,8 @@ int tool_run(struct call *call, const char *const *words, json_t **ret_output)
     const char *argv[WORDS_MAX + 5] = { "gabion" };
     struct outputs outputs;
     size_t n = 1;
-    int status = 0;
-    int error;
+    int status;
     int rc;
-    pid_t pid = -1;
 
     assert(call->hosts != NULL);
     for (; *words != NULL; words++) {
@@ -129,14 +103,11 @@ int tool_run(struct call *call, const char *const *words, json_t **ret_output)
     argv[n] = "--json";
     outputs.out = call_keep(call, memfd_create("stdout", MFD_CLOEXEC));
     outputs.err = call_keep(call, memfd_create("stderr", MFD_CLOEXEC));
-    error = outputs.out < 0 || outputs.err < 0
-                ? errno
-                : spawn(argv, outputs, call->locks, &pid);
-    if (error == 0 && TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) != pid) {
-        error = errno;
-    }
-    if (error != 0) {
-        return call_fail_system(call, error, "run", argv[0]);
+    status = outputs.out < 0 || outputs.err < 0
+                 ? -errno
+                 : run(argv, outputs, call->locks);
+    if (status < 0) {
+        return call_fail_system(call, -status, "run", argv[0]);
     }
     /* Without the mount, its operands were paths from the cluster's root. That
      * nothing exists there says nothing about the volume. */
