@@ -93,38 +93,24 @@ static int find_of_path(const char *path,
     return 0;
 }
 
-/* Read the next Gabion mount of root or of the caller from the mount table. */
-static bool next_running(FILE *table,
-                         struct arena *arena,
-                         struct local_mount *ret_mount)
-{
-    struct mountpoint_line line;
-
-    while (table != NULL && mountpoint_read_line(table, &line)) {
-        if (mountpoint_is_gabion(&line) &&
-            (line.owner == 0 || line.owner == geteuid()) &&
-            find_of_path(line.path, arena, ret_mount, NULL) == 0 &&
-            ret_mount->hosts != NULL) {
-            return true;
-        }
-    }
-    return false;
-}
-
+/* Find a Gabion mount of root or of the caller that uses the identity. */
 static bool find_running(const char *identity,
                          struct arena *arena,
                          struct local_mount *ret_mount)
 {
-    FILE *table = fopen(MOUNTPOINT_TABLE, "re");
-    bool is_found = false;
+    MOUNTPOINT_READ(table);
+    struct mountpoint_line line;
 
-    while (!is_found && next_running(table, arena, ret_mount)) {
-        is_found = mount_entries_is_same_file(ret_mount->identity, identity);
+    while (mountpoint_next(&table, &line)) {
+        if (mountpoint_is_gabion(&line) &&
+            (line.owner == 0 || line.owner == geteuid()) &&
+            find_of_path(line.path, arena, ret_mount, NULL) == 0 &&
+            ret_mount->hosts != NULL &&
+            mount_entries_is_same_file(ret_mount->identity, identity)) {
+            return true;
+        }
     }
-    if (table != NULL) {
-        (void)fclose(table);
-    }
-    return is_found;
+    return false;
 }
 
 bool local_mount_uses_identity(const char *identity)

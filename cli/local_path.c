@@ -12,10 +12,6 @@
 
 #define LINKS_MAX 40 /* in one path, as in Linux */
 
-/* What is on the mount point until a mount that systemd has started connects.
- */
-#define COVER_TYPE "fuse.gabion-cover"
-
 /* Append the components of `more` to `path`, in which the root is "". Returns
  * whether they fit. */
 static bool append(char path[PATH_MAX], const char *more)
@@ -42,45 +38,22 @@ static bool append(char path[PATH_MAX], const char *more)
 }
 
 /* Find the mount that shows `path`, and return the rest of the path below it.
- * Returns NULL if the table is not available. */
-static const char *find_any_mount(const char *path,
-                                  struct mountpoint_line *ret_mount)
-{
-    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
-    struct mountpoint_line mount;
-    const char *rest = NULL;
-
-    if (file == NULL) {
-        return NULL;
-    }
-    while (mountpoint_read_line(file, &mount)) {
-        size_t n = mount.path[1] != '\0' ? strlen(mount.path) : 0;
-
-        if (strncmp(path, mount.path, n) == 0 &&
-            (path[n] == '/' || path[n] == '\0') &&
-            (rest == NULL || path + n >= rest)) {
-            *ret_mount = mount;
-            rest = path + n;
-        }
-    }
-    (void)fclose(file);
-    return rest;
-}
-
-/* As find_any_mount(), but NULL unless that is a Gabion mount. */
+ * Returns NULL unless that is a Gabion mount. */
 static const char *find_mount(const char *path,
                               struct mountpoint_line *ret_mount)
 {
-    const char *rest = find_any_mount(path, ret_mount);
-
-    return rest != NULL && mountpoint_is_gabion(ret_mount) ? rest : NULL;
+    if (mountpoint_find_around(path, ret_mount) != 0 ||
+        !mountpoint_is_gabion(ret_mount)) {
+        return NULL;
+    }
+    return path + (ret_mount->path[1] != '\0' ? strlen(ret_mount->path) : 0);
 }
 
 static bool is_on_type(const char *path,
                        const char *type,
                        struct mountpoint_line *ret_mount)
 {
-    return find_any_mount(path, ret_mount) != NULL &&
+    return mountpoint_find_around(path, ret_mount) == 0 &&
            strcmp(ret_mount->type, type) == 0;
 }
 
@@ -97,7 +70,8 @@ static bool can_inspect(const char *path, struct stat *ret_st)
             (void)close(fd);
         }
     }
-    return !is_on_type(path, COVER_TYPE, &mount) && lstat(path, ret_st) == 0;
+    return !is_on_type(path, MOUNTPOINT_COVER_TYPE, &mount) &&
+           lstat(path, ret_st) == 0;
 }
 
 /* Whether the link's target is below the directory that has the link. */
@@ -184,7 +158,7 @@ bool local_path_is_on_mount(const char *path)
 
     return make_absolute(path, true, absolute) &&
            (find_mount(absolute, &mount) != NULL ||
-            is_on_type(absolute, COVER_TYPE, &mount));
+            is_on_type(absolute, MOUNTPOINT_COVER_TYPE, &mount));
 }
 
 bool local_path_is_waiting(const char *path)
@@ -193,7 +167,7 @@ bool local_path_is_waiting(const char *path)
     char absolute[PATH_MAX];
 
     return make_absolute(path, true, absolute) &&
-           is_on_type(absolute, COVER_TYPE, &mount);
+           is_on_type(absolute, MOUNTPOINT_COVER_TYPE, &mount);
 }
 
 int local_path_translate(const char *operand,
@@ -209,7 +183,8 @@ int local_path_translate(const char *operand,
     const char *colon = rest != NULL ? strstr(mount.source, ":/") : NULL;
 
     memset(ret_local, 0, sizeof *ret_local);
-    if (fits && rest == NULL && is_on_type(absolute, COVER_TYPE, &mount)) {
+    if (fits && rest == NULL &&
+        is_on_type(absolute, MOUNTPOINT_COVER_TYPE, &mount)) {
         errmsg_set(msg,
                    "the mount on %s is not connected to its cluster yet: see "
                    "systemctl status '%s'",

@@ -49,7 +49,7 @@ endif
 
 common_lib = static_library('common', common_sources,
   include_directories: root, c_args: jerasure_args,
-  dependencies: [threads, protobuf_c, grpc, openssl, microhttpd, isal, jerasure, zstd],
+  dependencies: [threads, protobuf_c, grpc, openssl, microhttpd, isal, jerasure, zstd, libmount],
   cpp_args: '-std=c++23')
 common = declare_dependency(
   link_with: common_lib,

@@ -139,14 +139,14 @@ static int survey_target(struct call *call,
                          bool searches,
                          struct survey *ret_survey)
 {
-    FILE *table = fopen(MOUNTPOINT_TABLE, "re");
+    MOUNTPOINT_READ(table);
     struct mountpoint_line line;
 
     *ret_survey = (struct survey){ TARGET_FREE, NULL };
-    if (table == NULL) {
-        return call_fail_system(call, errno, "read", MOUNTPOINT_TABLE);
+    if (table.rc != 0) {
+        return call_fail_system(call, -table.rc, "read", MOUNTPOINT_TABLE);
     }
-    while (mountpoint_read_line(table, &line)) {
+    while (mountpoint_next(&table, &line)) {
         if (strcmp(line.path, target) != 0) {
             if (searches && shows(&line, volume)) {
                 ret_survey->elsewhere = arena_strdup(&call->arena, line.path);
@@ -158,7 +158,6 @@ static int survey_target(struct call *call,
                 shows(&line, volume) ? TARGET_VOLUME : TARGET_OTHER;
         }
     }
-    (void)fclose(table);
     return 0;
 }
 

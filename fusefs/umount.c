@@ -22,12 +22,12 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "common/config/mountpoint_line.h"
 #include "common/err.h"
 #include "common/thread/spawn.h"
 #include "fusefs/ops/flush_request.h"
 #include "fusefs/ops/sync_gate_call.h"
 #include "fusefs/system/bdi.h"
-#include "fusefs/system/mountpoint.h"
 
 /* Exit codes of mount(8). */
 #define EXIT_USAGE  1
@@ -159,30 +159,12 @@ static int unmount(int argc, char **argv)
     return status >= 0 && WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SYSTEM;
 }
 
-static bool is_in_table(const struct server *server)
-{
-    FILE *table = fopen("/proc/self/mountinfo", "re");
-    bool is = false;
-    unsigned major;
-    unsigned minor;
-
-    if (table == NULL) {
-        return false;
-    }
-    /* The kernel has written the numbers. NOLINTNEXTLINE */
-    while (!is && fscanf(table, "%*u %*u %u:%u%*[^\n]", &major, &minor) == 2) {
-        is = makedev(major, minor) == server->device;
-    }
-    (void)fclose(table);
-    return is;
-}
-
 /* The gate keeps the filesystem until it has noticed its last unmount. */
 static void await_gate(const struct server *server)
 {
     struct pollfd polled = { .fd = server->gate_fd, .events = POLLIN };
 
-    if (server->gate_fd >= 0 && !is_in_table(server)) {
+    if (server->gate_fd >= 0 && mountpoint_count(server->device) == 0) {
         (void)poll(&polled, 1, GATE_MS);
     }
 }
@@ -204,25 +186,10 @@ static void wait_for_end(const struct server *server)
 /* The mount of a unit lies on a cover (fusefs/unit/cover.h). */
 static void remove_cover(const char *dir)
 {
-    FILE *table = fopen("/proc/self/mountinfo", "re");
-    struct statx root;
-    char *line = NULL;
-    size_t capacity = 0;
-    bool is_cover = false;
+    struct mountpoint_line top;
 
-    if (table == NULL) {
-        return;
-    }
-    if (statx(AT_FDCWD, dir, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &root) ==
-        0) {
-        while (!is_cover && getline(&line, &capacity, table) > 0) {
-            is_cover = strtoull(line, NULL, 10) == root.stx_mnt_id &&
-                       strstr(line, " - " MOUNTPOINT_COVER_TYPE " ") != NULL;
-        }
-    }
-    free(line);
-    (void)fclose(table);
-    if (is_cover) {
+    if (mountpoint_find_of(AT_FDCWD, dir, &top) &&
+        strcmp(top.type, MOUNTPOINT_COVER_TYPE) == 0) {
         (void)umount2(dir, MNT_DETACH);
     }
 }

@@ -8,7 +8,7 @@ bad=0
 # A file may include headers of its own folder and of folders listed before it.
 # Folders joined by "+" form one layer, and may include each other.
 # Each program builds on the shared folders and on no other program.
-shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc+common/rpc/express+common/rpc/grpc,rpc/path} proto
+shared=(common common/{memory,text,config,terminal,thread,tls,crypto,object,rpc+common/rpc/express+common/rpc/grpc,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health,conditions})
 library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,version,snapshot,feed,bulk,handover})
 mount=(fusefs/{ops,options,system,process,unit,sleep,echo} fusefs/mount+fusefs/handover fusefs)
@@ -105,7 +105,7 @@ home 'expat' '^(gateway/protocol/xml_reader|transfer/store/s3_document)\.c'
 home 'curl' '^(gateway/events/webhook_client|gateway/sts/issuers|tests/unit/gateway/sts/test_issuers|transfer/store/s3_client)\.c'
 home 'minizip' '^transfer/minio/export\.c'
 home 'libgfshare' '^ctl/server/vault\.c'
-home 'libmount' '^fusefs/system/netdev\.c'
+home 'libmount' '^(common/config/mountpoint_line|fusefs/system/netdev)\.c'
 home 'systemd' '^(storaged/(journal|notify_systemd)\.c|fusefs/(system/(manager|manager_unit|scope)|process/syslog_forwarder|sleep/sleep_notice)\.c|tests/sim/)'
 home 'fuse' '^(fusefs/|tests/bench/(hdd|limit))'
 home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/log/raft_log|tests/)'

@@ -1,42 +1,16 @@
+/* libmount's parser accesses no mount point, but its searches resolve paths. So
+ * the searches are done here. */
 #include "common/config/mountpoint_line.h"
 
 #include <errno.h>
-#include <stdio.h>
+#include <fcntl.h>
+#include <libmount.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 
-/* Spaces and the like are written in octal: \040. In place. */
-static void unescape(char *text)
-{
-    char *to = text;
-
-    while (*text != '\0') {
-        if (text[0] == '\\' && text[1] >= '0' && text[1] <= '3' &&
-            text[2] >= '0' && text[2] <= '7' && text[3] >= '0' &&
-            text[3] <= '7') {
-            *to++ = (char)((text[1] - '0') * 64 + (text[2] - '0') * 8 +
-                           (text[3] - '0'));
-            text += 4;
-        } else {
-            *to++ = *text++;
-        }
-    }
-    *to = '\0';
-}
-
-/* Parse "MAJOR:MINOR". */
-static bool parse_device(const char *text, struct mountpoint_line *ret_line)
-{
-    char *end;
-
-    ret_line->device_major = (unsigned)strtoul(text, &end, 10);
-    if (end == text || *end != ':') {
-        return false;
-    }
-    text = end + 1;
-    ret_line->device_minor = (unsigned)strtoul(text, &end, 10);
-    return end > text && *end == '\0';
-}
+#include "common/text/path.h"
 
 bool mountpoint_is_gabion(const struct mountpoint_line *line)
 {
@@ -56,69 +30,145 @@ static void complete_source(struct mountpoint_line *line)
     }
 }
 
-/* The filesystem's options are the last field of `rest`. */
-static pid_t parse_autofs_group(const char *type, const char *rest)
+/* The option's value if the filesystem's type begins with `type`, or else 0. */
+static unsigned long get_number(struct libmnt_fs *row,
+                                const char *type,
+                                const char *option)
 {
-    const char *option = strstr(strrchr(rest, ' '), ",pgrp=");
+    char *value = NULL;
 
-    return option != NULL && strcmp(type, "autofs") == 0
-               ? (pid_t)strtol(option + strlen(",pgrp="), NULL, 10)
+    return strncmp(mnt_fs_get_fstype(row), type, strlen(type)) == 0 &&
+                   mnt_fs_get_option(row, option, &value, NULL) == 0 &&
+                   value != NULL
+               ? strtoul(value, NULL, 10)
                : 0;
 }
 
-/* `rest` begins at the separator. The mount's own options precede that. */
-static void parse_options(const char *line,
-                          const char *rest,
-                          struct mountpoint_line *ret_line)
+struct mountpoint_table mountpoint_table_read(FILE *file)
 {
-    const char *of_filesystem = strrchr(rest, ' ');
-    const char *owner = strstr(of_filesystem, ",user_id=");
-    char own[256] = "";
+    struct mountpoint_table table = { .rc = -errno };
 
-    (void)sscanf(line, "%*s %*s %*s %*s %*s %255s", own);
-    ret_line->is_read_only = strncmp(own, "ro", 2) == 0;
-    ret_line->is_idmapped = strstr(own, ",idmapped") != NULL;
-    ret_line->has_read_only_filesystem = strncmp(of_filesystem, " ro", 3) == 0;
-    ret_line->owner =
-        owner != NULL ? (uid_t)strtoul(owner + strlen(",user_id="), NULL, 10)
-                      : 0;
-    ret_line->is_shared = false;
+    if (file != NULL) {
+        table.rows = mnt_new_table();
+        table.next = mnt_new_iter(MNT_ITER_FORWARD);
+        table.rc = table.rows != NULL && table.next != NULL
+                       ? mnt_table_parse_stream(table.rows, file, "")
+                       : -ENOMEM;
+        (void)fclose(file);
+    }
+    return table;
 }
 
-int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
+void mountpoint_table_close(struct mountpoint_table *table)
 {
-    const char *type = strstr(line, " - ");
-    char device[32];
-    char *rest;
-
-    ret_line->source[0] = '\0';
-    if (type == NULL ||
-        sscanf(line, "%*s %*s %31s %4095s %4095s", device, ret_line->root,
-               ret_line->path) != 3 ||
-        !parse_device(device, ret_line) ||
-        sscanf(type, " - %63s %4095s", ret_line->type, ret_line->source) < 1) {
-        return -EINVAL;
+    if (table->rows != NULL || table->next != NULL) {
+        mnt_free_iter(table->next);
+        mnt_unref_table(table->rows);
     }
-    ret_line->id = (unsigned)strtoul(line, &rest, 10);
-    ret_line->parent_id = (unsigned)strtoul(rest, NULL, 10);
-    ret_line->autofs_group = parse_autofs_group(ret_line->type, type);
-    parse_options(line, type, ret_line);
-    unescape(ret_line->root);
-    unescape(ret_line->path);
-    unescape(ret_line->source);
+}
+
+#define COPY(to, text) (void)snprintf(to, sizeof(to), "%s", text)
+
+bool mountpoint_next(struct mountpoint_table *table,
+                     struct mountpoint_line *ret_line)
+{
+    struct libmnt_fs *row;
+
+    if (table->rows == NULL || table->rc != 0) {
+        return false;
+    }
+    if (mnt_table_next_fs(table->rows, table->next, &row) != 0) {
+        mnt_reset_iter(table->next, MNT_ITER_FORWARD);
+        return false;
+    }
+    ret_line->id = (unsigned)mnt_fs_get_id(row);
+    ret_line->parent_id = (unsigned)mnt_fs_get_parent_id(row);
+    ret_line->device_major = major(mnt_fs_get_devno(row));
+    ret_line->device_minor = minor(mnt_fs_get_devno(row));
+    COPY(ret_line->path, mnt_fs_get_target(row));
+    COPY(ret_line->root, mnt_fs_get_root(row));
+    COPY(ret_line->source, mnt_fs_get_source(row));
+    COPY(ret_line->type, mnt_fs_get_fstype(row));
+    ret_line->autofs_group = (pid_t)get_number(row, "autofs", "pgrp");
+    ret_line->owner = (uid_t)get_number(row, "fuse", "user_id");
+    ret_line->is_read_only = strncmp(mnt_fs_get_vfs_options(row), "ro", 2) == 0;
+    ret_line->has_read_only_filesystem =
+        strncmp(mnt_fs_get_fs_options(row), "ro", 2) == 0;
+    ret_line->is_idmapped =
+        strstr(mnt_fs_get_vfs_options(row), ",idmapped") != NULL;
+    ret_line->is_shared = false;
     complete_source(ret_line);
+    return true;
+}
+
+int mountpoint_find_around(const char *path, struct mountpoint_line *ret_line)
+{
+    MOUNTPOINT_READ(table);
+    struct mountpoint_line line;
+    int rc = table.rc != 0 ? table.rc : -ENOENT;
+
+    while (mountpoint_next(&table, &line)) {
+        if (path_is_within(path, line.path) &&
+            (rc != 0 || strlen(line.path) >= strlen(ret_line->path))) {
+            *ret_line = line;
+            rc = 0;
+        }
+    }
+    return rc;
+}
+
+int mountpoint_find(const char *path, struct mountpoint_line *ret_line)
+{
+    struct mountpoint_line line;
+    int rc = mountpoint_find_around(path, &line);
+
+    if (rc != 0 || strcmp(line.path, path) != 0) {
+        return rc != 0 ? rc : -ENOENT;
+    }
+    *ret_line = line;
     return 0;
 }
 
-bool mountpoint_read_line(FILE *table, struct mountpoint_line *ret_line)
+/* FUSE tells even other users the mount, if they request no attribute. */
+bool mountpoint_find_of(int at,
+                        const char *path,
+                        struct mountpoint_line *ret_line)
 {
-    char *line = NULL;
-    size_t capacity = 0;
-    bool is_found = false;
+    MOUNTPOINT_READ(table);
+    struct statx file;
+    bool is_known =
+        statx(at, path, AT_EMPTY_PATH | AT_NO_AUTOMOUNT | AT_STATX_DONT_SYNC, 0,
+              &file) == 0;
 
-    while (!is_found && getline(&line, &capacity, table) > 0) {
-        is_found = mountpoint_parse_line(line, ret_line) == 0;
+    while (is_known && mountpoint_next(&table, ret_line)) {
+        if (ret_line->id == file.stx_mnt_id) {
+            return true;
+        }
     }
-    free(line);
-    return is_found;
+    return false;
+}
+
+bool mountpoint_has_gabion(const char *path)
+{
+    MOUNTPOINT_READ(table);
+    struct mountpoint_line line;
+
+    while (mountpoint_next(&table, &line)) {
+        if (mountpoint_is_gabion(&line) && strcmp(line.path, path) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+unsigned mountpoint_count(dev_t device)
+{
+    MOUNTPOINT_READ(table);
+    struct mountpoint_line line;
+    unsigned n = 0;
+
+    while (mountpoint_next(&table, &line)) {
+        n += makedev(line.device_major, line.device_minor) == device;
+    }
+    return n;
 }

@@ -1,4 +1,5 @@
-/* The parser of the kernel's list of mounts. */
+/* The kernel's table of mounts. Reading it accesses none of them, so a client
+ * may do that. Thread-safe. */
 #pragma once
 
 #include <stdio.h>
@@ -26,15 +27,54 @@ struct mountpoint_line {
     bool is_shared;
 };
 
-/* Parse one mountinfo line. Pure function. Errors: -EINVAL malformed line */
-MUST_CHECK int mountpoint_parse_line(const char *line,
-                                     struct mountpoint_line *ret_line);
-
 /* Whether the mount has one of the types of a Gabion filesystem. */
 bool mountpoint_is_gabion(const struct mountpoint_line *line);
 
 #define MOUNTPOINT_TABLE "/proc/self/mountinfo"
 
-/* Parse the next line of an open table, and skip malformed ones. Returns false
- * at its end. */
-bool mountpoint_read_line(FILE *table, struct mountpoint_line *ret_line);
+/* The type of the mount that lies below that of a unit: fusefs/unit/cover.h. */
+#define MOUNTPOINT_COVER_TYPE "fuse.gabion-cover"
+
+struct mountpoint_table {
+    struct libmnt_table *rows; /* owned */
+    struct libmnt_iter *next;  /* owned */
+    int rc; /* -ENOMEM, or an error of the file: the table then has no lines */
+};
+
+/* Declare `table`, which lasts until the end of the block: that of this
+ * process, or that in `file`. It closes the file. If that is NULL, errno has
+ * the reason. */
+#define MOUNTPOINT_READ(table) \
+    MOUNTPOINT_READ_FILE(table, fopen(MOUNTPOINT_TABLE, "re"))
+#define MOUNTPOINT_READ_FILE(table, file)                  \
+    struct mountpoint_table table                          \
+        __attribute__((cleanup(mountpoint_table_close))) = \
+            mountpoint_table_read(file)
+
+struct mountpoint_table mountpoint_table_read(FILE *file);
+void mountpoint_table_close(struct mountpoint_table *table);
+
+/* Get the next line. After the last one it returns false, and rewinds. */
+bool mountpoint_next(struct mountpoint_table *table,
+                     struct mountpoint_line *ret_line);
+
+/* The topmost mount at the canonical `path`.
+ * Errors: -ENOENT there is none; those of the table */
+MUST_CHECK int mountpoint_find(const char *path,
+                               struct mountpoint_line *ret_line);
+
+/* As mountpoint_find(), but else the nearest mount above `path`. */
+MUST_CHECK int mountpoint_find_around(const char *path,
+                                      struct mountpoint_line *ret_line);
+
+/* Find the mount of the file that `at` and `path` name as in statx(2). Returns
+ * whether it is in the table. It looks the path up, unless that is empty. */
+bool mountpoint_find_of(int at,
+                        const char *path,
+                        struct mountpoint_line *ret_line);
+
+/* Whether any of the mounts at the canonical `path` is one of Gabion. */
+bool mountpoint_has_gabion(const char *path);
+
+/* The number of mounts of the filesystem with this st_dev. */
+unsigned mountpoint_count(dev_t device);

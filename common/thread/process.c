@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/array.h"
+#include "common/config/mountpoint_line.h"
 
 /* Its place in /proc/PID/stat, counted from the command name. */
 #define START_TIME_FIELD 20
@@ -370,26 +371,15 @@ void process_set_add_family(struct process_set *set, pid_t thread)
 
 static bool is_overlay(pid_t thread, dev_t device)
 {
-    FILE *file = process_open(thread, "mountinfo");
-    bool is_found = false;
-    char *line = NULL;
-    size_t capacity = 0;
-    char wanted[32];
-    char shown[32];
+    MOUNTPOINT_READ_FILE(table, process_open(thread, "mountinfo"));
+    struct mountpoint_line line;
 
-    if (file == NULL) {
-        return false;
+    while (mountpoint_next(&table, &line)) {
+        if (makedev(line.device_major, line.device_minor) == device) {
+            return strcmp(line.type, "overlay") == 0;
+        }
     }
-    (void)snprintf(wanted, sizeof wanted, "%u:%u", major(device),
-                   minor(device));
-    while (!is_found && getline(&line, &capacity, file) > 0) {
-        is_found = sscanf(line, "%*s %*s %31s", shown) == 1 &&
-                   strcmp(shown, wanted) == 0 &&
-                   strstr(line, " - overlay ") != NULL;
-    }
-    free(line);
-    (void)fclose(file);
-    return is_found;
+    return false;
 }
 
 static bool has_mapped(pid_t process, dev_t device, uint64_t number)

@@ -77,22 +77,9 @@ int call_keep(struct call *call, int fd)
  * another mount. */
 static bool is_on_gabion(int fd)
 {
-    FILE *table = fopen(MOUNTPOINT_TABLE, "re");
     struct mountpoint_line line;
-    struct statx st;
-    bool is_found = false;
 
-    if (table == NULL) {
-        return false;
-    }
-    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &st) ==
-        0) {
-        while (!is_found && mountpoint_read_line(table, &line)) {
-            is_found = line.id == st.stx_mnt_id;
-        }
-    }
-    (void)fclose(table);
-    return is_found && mountpoint_is_gabion(&line);
+    return mountpoint_find_of(fd, "", &line) && mountpoint_is_gabion(&line);
 }
 
 int call_enter(struct call *call)

@@ -23,23 +23,15 @@ bool setup_planned_is_exempt(const char *options)
 
 static bool is_mounted(const char *where, struct arena *arena)
 {
-    struct mountpoint_line line;
     char *path;
-    FILE *table;
-    bool is = false;
+    bool is;
 
     if (local_path_is_waiting(where)) {
         return false;
     }
     (void)access(arena_printf(arena, "%s/.", where), F_OK); /* an automount */
     path = realpath(where, NULL);
-    table = path != NULL ? fopen(MOUNTPOINT_TABLE, "re") : NULL;
-    while (table != NULL && !is && mountpoint_read_line(table, &line)) {
-        is = mountpoint_is_gabion(&line) && strcmp(line.path, path) == 0;
-    }
-    if (table != NULL) {
-        (void)fclose(table);
-    }
+    is = path != NULL && mountpoint_has_gabion(path);
     free(path);
     return is;
 }

@@ -244,28 +244,14 @@ static int systemctl(struct undo *undo, const char *verb, const char *unit)
     return rc;
 }
 
-static bool is_mounted(const char *where)
-{
-    FILE *table = fopen(MOUNTPOINT_TABLE, "re");
-    struct mountpoint_line line;
-    bool is = false;
-
-    while (table != NULL && !is && mountpoint_read_line(table, &line)) {
-        is = mountpoint_is_gabion(&line) && strcmp(line.path, where) == 0;
-    }
-    if (table != NULL) {
-        (void)fclose(table);
-    }
-    return is;
-}
-
 /* systemd would first stop the services that need the mount, and would detach
  * an automount even if it is busy. umount(8) changes nothing if it fails. */
 static int unmount(struct undo *undo)
 {
     const char *where = undo->entry->where;
     const char *const argv[] = { "umount", "--", where, NULL };
-    int rc = is_mounted(where) ? program_run(argv, -1, undo->msg) : 0;
+    int rc =
+        mountpoint_has_gabion(where) ? program_run(argv, -1, undo->msg) : 0;
 
     if (rc == -EIO) {
         errmsg_set(undo->msg,

@@ -449,14 +449,11 @@ static bool overlaps_elsewhere(struct survey *survey,
                                const struct sibling *sibling,
                                bool may_ask)
 {
-    FILE *table = process_open(sibling->pid, "mountinfo");
+    MOUNTPOINT_READ_FILE(table, process_open(sibling->pid, "mountinfo"));
     struct place place = { .overlaps = false };
     struct mountpoint_line line;
 
-    if (table == NULL) {
-        return false;
-    }
-    while (!place.overlaps && mountpoint_read_line(table, &line)) {
+    while (!place.overlaps && mountpoint_next(&table, &line)) {
         int rc;
 
         if (!mountpoint_is_same_filesystem(&line, &sibling->mount)) {
@@ -471,7 +468,6 @@ static bool overlaps_elsewhere(struct survey *survey,
             place_by_path(survey, &line, &place);
         }
     }
-    (void)fclose(table);
     return place.overlaps;
 }
 

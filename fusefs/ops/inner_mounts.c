@@ -73,21 +73,21 @@ static void check_view(const struct search *search,
 }
 
 /* A table need not list a mount before those that are attached to it. */
-static void search_table(struct search *search, pid_t process, FILE *table)
+static void search_table(struct search *search, pid_t process)
 {
+    MOUNTPOINT_READ_FILE(table, process_open(process, "mountinfo"));
     struct mountpoint_line *own = NULL;
     struct mountpoint_line line;
     size_t n = 0;
 
-    while (mountpoint_read_line(table, &line)) {
+    while (mountpoint_next(&table, &line)) {
         if (makedev(line.device_major, line.device_minor) == search->device &&
             ARRAY_GROW(&own, n) == 0) {
             own[n++] = line;
             check_view(search, process, &line);
         }
     }
-    n = fseek(table, 0, SEEK_SET) == 0 ? n : 0;
-    while (n > 0 && mountpoint_read_line(table, &line)) {
+    while (n > 0 && mountpoint_next(&table, &line)) {
         for (size_t i = 0; i < n; i++) {
             if (line.parent_id == own[i].id) {
                 check_child(search, &own[i], &line);
@@ -120,13 +120,8 @@ static bool is_new_namespace(struct search *search, pid_t process)
 
 static void search_process(struct search *search, pid_t process)
 {
-    FILE *table = process > 0 && is_new_namespace(search, process)
-                      ? process_open(process, "mountinfo")
-                      : NULL;
-
-    if (table != NULL) {
-        search_table(search, process, table);
-        (void)fclose(table);
+    if (process > 0 && is_new_namespace(search, process)) {
+        search_table(search, process);
     }
 }
 

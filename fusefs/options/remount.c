@@ -10,6 +10,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -149,22 +150,11 @@ static int send_changes(const char *mountpoint, int fd, struct errmsg *msg)
 /* Whether the filesystem at `path` has another mount. */
 static bool has_other_mount(const char *path)
 {
-    FILE *table = fopen(MOUNTPOINT_TABLE, "re");
-    struct mountpoint_line line;
     struct statx root;
-    unsigned n = 0;
 
-    if (table == NULL) {
-        return false;
-    }
-    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &root) == 0) {
-        while (mountpoint_read_line(table, &line)) {
-            n += line.device_major == root.stx_dev_major &&
-                 line.device_minor == root.stx_dev_minor;
-        }
-    }
-    (void)fclose(table);
-    return n > 1;
+    return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &root) == 0 &&
+           mountpoint_count(makedev(root.stx_dev_major, root.stx_dev_minor)) >
+               1;
 }
 
 /* For a user other than root. Such a mount is always nosuid and nodev. */

@@ -23,7 +23,6 @@
 #include "common/array.h"
 #include "common/config.h"
 #include "common/log.h"
-#include "common/text/path.h"
 #include "common/thread/spawn.h"
 
 #define FUSE_DEVICE        "/dev/fuse"
@@ -39,38 +38,15 @@
 
 /* ---------------------------------------------------------------- mountinfo */
 
-int mountpoint_find(const char *path, struct mountpoint_line *ret_line)
-{
-    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
-    struct mountpoint_line parsed;
-    int rc = -ENOENT;
-
-    if (file == NULL) {
-        return -errno;
-    }
-    while (mountpoint_read_line(file, &parsed)) {
-        if (strcmp(parsed.path, path) == 0) {
-            *ret_line = parsed;
-            rc = 0;
-        }
-    }
-    (void)fclose(file);
-    return rc;
-}
-
 bool mountpoint_is_automounter(void)
 {
-    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
+    MOUNTPOINT_READ(table);
     struct mountpoint_line parsed;
     bool is_found = false;
 
-    if (file == NULL) {
-        return false;
-    }
-    while (!is_found && mountpoint_read_line(file, &parsed)) {
+    while (!is_found && mountpoint_next(&table, &parsed)) {
         is_found = parsed.autofs_group != 0 && parsed.autofs_group == getpgrp();
     }
-    (void)fclose(file);
     return is_found;
 }
 
@@ -82,18 +58,14 @@ bool mountpoint_is_helper(void)
 
 bool mountpoint_is_bound(const struct mountpoint_line *mount, const char *path)
 {
-    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
+    MOUNTPOINT_READ(table);
     struct mountpoint_line parsed;
     bool is_found = false;
 
-    if (file == NULL) {
-        return false;
-    }
-    while (!is_found && mountpoint_read_line(file, &parsed)) {
+    while (!is_found && mountpoint_next(&table, &parsed)) {
         is_found = mountpoint_is_same_filesystem(&parsed, mount) &&
                    strcmp(parsed.root + 1, path) == 0;
     }
-    (void)fclose(file);
     return is_found;
 }
 
@@ -117,15 +89,15 @@ bool mountpoint_is_reachable(const struct mountpoint_line *mount)
 static int update(struct mountpoint_line *mount)
 {
     bool is_shared = mount->is_shared;
-    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
+    MOUNTPOINT_READ(table);
     struct mountpoint_line parsed;
     bool is_attached = false;
     bool has_children = false;
 
-    if (file == NULL) {
-        return -errno;
+    if (table.rc != 0) {
+        return table.rc;
     }
-    while (mountpoint_read_line(file, &parsed)) {
+    while (mountpoint_next(&table, &parsed)) {
         if (is_same_mount(&parsed, mount)) {
             *mount = parsed;
             mount->is_shared = is_shared;
@@ -134,7 +106,6 @@ static int update(struct mountpoint_line *mount)
             has_children = true;
         }
     }
-    (void)fclose(file);
     if (!is_attached) {
         return -ENOENT;
     }
@@ -145,16 +116,13 @@ int mountpoint_list(const struct mountpoint_line *like,
                     struct mountpoint_line **ret_lines,
                     size_t *ret_n)
 {
-    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
+    MOUNTPOINT_READ(table);
     struct mountpoint_line parsed;
-    int rc = 0;
+    int rc = table.rc;
 
     *ret_lines = NULL;
     *ret_n = 0;
-    if (file == NULL) {
-        return -errno;
-    }
-    while (rc == 0 && mountpoint_read_line(file, &parsed)) {
+    while (rc == 0 && mountpoint_next(&table, &parsed)) {
         if (mountpoint_is_gabion(&parsed) &&
             (like == NULL || mountpoint_is_same_filesystem(like, &parsed))) {
             rc = ARRAY_GROW(ret_lines, *ret_n);
@@ -163,7 +131,6 @@ int mountpoint_list(const struct mountpoint_line *like,
             }
         }
     }
-    (void)fclose(file);
     return rc;
 }
 
@@ -235,24 +202,14 @@ int mountpoint_open_bare(const char *path)
 /* A lookup of the path could wait for a cluster. */
 unsigned mountpoint_find_local_parent(const char *path)
 {
-    FILE *file = fopen(MOUNTPOINT_TABLE, "re");
-    struct mountpoint_line parsed;
-    size_t longest = 0;
-    unsigned id = 0;
+    struct mountpoint_line outer;
+    char parent[PATH_MAX];
 
-    if (file == NULL) {
-        return 0;
-    }
-    while (mountpoint_read_line(file, &parsed)) {
-        if (strlen(parsed.path) >= longest && strcmp(parsed.path, path) != 0 &&
-            path_is_within(path, parsed.path)) {
-            longest = strlen(parsed.path);
-            id = strncmp(parsed.type, "fuse", strlen("fuse")) != 0 ? parsed.id
-                                                                   : 0;
-        }
-    }
-    (void)fclose(file);
-    return id;
+    return *split(path, parent) != '\0' &&
+                   mountpoint_find_around(parent, &outer) == 0 &&
+                   strncmp(outer.type, "fuse", strlen("fuse")) != 0
+               ? outer.id
+               : 0;
 }
 
 /* ------------------------------------------------------------------- checks */

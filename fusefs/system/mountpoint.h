@@ -8,9 +8,6 @@
 #include "common/config/mountpoint_line.h"
 #include "common/err.h"
 
-/* The type of the mount that lies below that of a unit: fusefs/unit/cover.h. */
-#define MOUNTPOINT_COVER_TYPE "fuse.gabion-cover"
-
 /* Check that `path` is a directory that can be mounted on, and that FUSE is
  * available. On success `*ret_path` is its absolute path without symbolic
  * links, owned by the caller. A dead mount there is no error: see
@@ -64,14 +61,9 @@ bool mountpoint_detach(const char *path);
  * respond. */
 bool mountpoint_is_dead(const char *path);
 
-/* The topmost mount at `path`. Errors: -ENOENT there is none; those of fopen(3)
- */
-MUST_CHECK int mountpoint_find(const char *path,
-                               struct mountpoint_line *ret_line);
-
 /* All Gabion mounts, or with `like` those of its filesystem, in the order of
  * the table. The caller frees `*ret_lines`, also after an error. Errors:
- * -ENOMEM; those of fopen(3) */
+ * -ENOMEM; those of the table */
 MUST_CHECK int mountpoint_list(const struct mountpoint_line *like,
                                struct mountpoint_line **ret_lines,
                                size_t *ret_n);
@@ -105,7 +97,7 @@ bool mountpoint_is_bound(const struct mountpoint_line *mount, const char *path);
  *
  * Errors: -ENOENT the mount is detached, or hidden by another one
  *         -EBUSY  the path leads to it, but it has other mounts below it
- *         those of fopen(3) */
+ *         those of the table */
 MUST_CHECK int mountpoint_locate(struct mountpoint_line *mount);
 
 /* As mountpoint_locate(), but a hidden mount is no error. It reads only the

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/mountpoint_line.h"
 #include "common/object/disk_class.h"
 
 #define SECTOR_SIZE    512
@@ -105,34 +106,16 @@ void disk_meter_init(struct disk_meter *meter, const char *dir)
  * of the directory's mount. Returns 0 if that is no device, as for ZFS. */
 static dev_t find_source(const char *dir)
 {
+    struct mountpoint_line mount;
+    struct stat status;
     char path[PATH_MAX];
-    char line[2 * PATH_MAX];
-    FILE *mounts =
-        realpath(dir, path) != NULL ? fopen("/proc/self/mounts", "re") : NULL;
-    size_t longest = 0;
-    dev_t device = 0;
 
-    if (mounts == NULL) {
-        return 0;
-    }
-    while (fgets(line, sizeof line, mounts) != NULL) {
-        char *rest = line;
-        const char *source = strsep(&rest, " ");
-        size_t length = rest != NULL ? strcspn(rest, " ") : 0;
-        struct stat status;
-
-        if (length > 0 && length >= longest &&
-            strncmp(rest, path, length) == 0 &&
-            (length == 1 || path[length] == '/' || path[length] == '\0')) {
-            longest = length;
-            device = source[0] == '/' && stat(source, &status) == 0 &&
-                             S_ISBLK(status.st_mode)
-                         ? status.st_rdev
-                         : 0;
-        }
-    }
-    (void)fclose(mounts);
-    return device;
+    return realpath(dir, path) != NULL &&
+                   mountpoint_find_around(path, &mount) == 0 &&
+                   mount.source[0] == '/' && stat(mount.source, &status) == 0 &&
+                   S_ISBLK(status.st_mode)
+               ? status.st_rdev
+               : 0;
 }
 
 /* A volume rotates if any of its disks does. A partition has no queue. */

@@ -184,6 +184,18 @@ static void make_path(char *ret_path, char *ret_escaped)
     ret_path[length + 1] = '\0';
 }
 
+/* The kernel's tables begin with a sound line, by which libmount knows them. */
+static int parse_mountinfo(const char *line, struct mountpoint_line *ret_line)
+{
+    char text[2 * TEXT_SIZE];
+    int n = snprintf(text, sizeof text, "1 1 0:1 / / rw - a b rw\n%.*s",
+                     TEXT_SIZE, line);
+    MOUNTPOINT_READ_FILE(table, fmemopen(text, (size_t)n, "r"));
+
+    (void)mountpoint_next(&table, ret_line);
+    return mountpoint_next(&table, ret_line) ? 0 : -1;
+}
+
 static bool round_of_mountinfo(void)
 {
     static const char *const pieces[] = { " - ",  "\\040", "\\",  "\\777",
@@ -208,7 +220,7 @@ static bool round_of_mountinfo(void)
         fuzz_mutate_text(line, sizeof line, pieces,
                          sizeof pieces / sizeof *pieces);
     }
-    rc = mountpoint_parse_line(line, parsed);
+    rc = parse_mountinfo(line, parsed);
     if (rc == 0) {
         is_ok =
             strnlen(parsed->path, sizeof parsed->path) < sizeof parsed->path &&
@@ -248,8 +260,8 @@ static bool replay_mountinfo(const struct fuzz_input *input)
 {
     struct mountpoint_line parsed;
 
-    return mountpoint_parse_line(input->text, &parsed) == 0 ||
-           !input->is_sound || fuzz_fail("sound, but refused");
+    return parse_mountinfo(input->text, &parsed) == 0 || !input->is_sound ||
+           fuzz_fail("sound, but refused");
 }
 
 static const struct fuzz_corpus corpora[] = {

@@ -90,25 +90,64 @@ static const struct {
       "fuse.gabion", 0, 31 },
     { "36 25 8:1 /x /a\\040b\\134c ro - ext4 /dev/sda1 rw", "/a b\\c", "ext4",
       8, 1 },
+    { "36 25 0:31 / /a\rb rw - tmpfs  rw", "/a\rb", "tmpfs", 0, 31 },
     { "36 25 0:31 / /mnt rw,relatime", NULL, NULL, 0, 0 },
     { "", NULL, NULL, 0, 0 },
     { " - ", NULL, NULL, 0, 0 },
     { "36 25 x:31 / /mnt rw - a b c", NULL, NULL, 0, 0 },
 };
 
+static bool parse(const char *text, struct mountpoint_line *ret_line)
+{
+    char copy[256];
+    int n = snprintf(copy, sizeof copy, "1 1 0:1 / / rw - a b rw\n%s\n", text);
+    MOUNTPOINT_READ_FILE(table, fmemopen(copy, (size_t)n, "r"));
+
+    ck_assert(mountpoint_next(&table, ret_line));
+    return mountpoint_next(&table, ret_line);
+}
+
+START_TEST(the_options_of_a_mount_and_of_its_filesystem_are_told_apart)
+{
+    struct mountpoint_line line;
+
+    ck_assert(parse("30 1 7:0 /d /mnt ro,idmapped - fuseblk.gabion a: "
+                    "rw,user_id=9,group_id=8",
+                    &line));
+    ck_assert(line.is_read_only && line.is_idmapped &&
+              !line.has_read_only_filesystem);
+    ck_assert_uint_eq(line.owner, 9);
+    ck_assert_str_eq(line.root, "/d");
+    ck_assert_str_eq(line.source, "a:/");
+    ck_assert(parse("30 1 7:0 / /mnt rw - fuse.gabion a:/x=y ro", &line));
+    ck_assert(!line.is_read_only && !line.is_idmapped &&
+              line.has_read_only_filesystem);
+    ck_assert_str_eq(line.source, "a:/x=y");
+}
+END_TEST
+
+START_TEST(a_path_is_found_at_or_below_its_mount)
+{
+    struct mountpoint_line line;
+    struct mountpoint_line same;
+
+    ck_assert_int_eq(mountpoint_find("/proc/1", &line), -ENOENT);
+    ck_assert_int_eq(mountpoint_find_around("/proc/1", &line), 0);
+    ck_assert_str_eq(line.path, "/proc");
+    ck_assert(mountpoint_find_of(AT_FDCWD, "/proc/self", &same));
+    ck_assert_uint_eq(same.id, line.id);
+}
+END_TEST
+
 START_TEST(only_autofs_has_a_process_group)
 {
     struct mountpoint_line line;
 
-    ck_assert_int_eq(
-        mountpoint_parse_line("30 1 0:25 / /mnt rw - autofs systemd-1 "
-                              "rw,fd=40,pgrp=17,timeout=0,direct\n",
-                              &line),
-        0);
+    ck_assert(parse("30 1 0:25 / /mnt rw - autofs systemd-1 "
+                    "rw,fd=40,pgrp=17,timeout=0,direct",
+                    &line));
     ck_assert_int_eq(line.autofs_group, 17);
-    ck_assert_int_eq(mountpoint_parse_line(
-                         "30 1 0:25 / /mnt rw - tmpfs a rw,pgrp=17\n", &line),
-                     0);
+    ck_assert(parse("30 1 0:25 / /mnt rw - tmpfs a rw,pgrp=17", &line));
     ck_assert_int_eq(line.autofs_group, 0);
 }
 END_TEST
@@ -116,13 +155,11 @@ END_TEST
 START_TEST(mountinfo_line_is_parsed_or_refused)
 {
     struct mountpoint_line line;
-    int rc = mountpoint_parse_line(lines[_i].line, &line);
 
+    ck_assert_int_eq(parse(lines[_i].line, &line), lines[_i].path != NULL);
     if (lines[_i].path == NULL) {
-        ck_assert_int_eq(rc, -EINVAL);
         return;
     }
-    ck_assert_int_eq(rc, 0);
     ck_assert_str_eq(line.path, lines[_i].path);
     ck_assert_str_eq(line.type, lines[_i].type);
     ck_assert_uint_eq(line.device_major, lines[_i].major);
@@ -139,6 +176,9 @@ int main(void)
     tcase_add_test(tcase, missing_directory_is_named);
     tcase_add_test(tcase, file_is_no_mountpoint);
     tcase_add_test(tcase, entries_are_noticed_but_allowed);
+    tcase_add_test(tcase,
+                   the_options_of_a_mount_and_of_its_filesystem_are_told_apart);
+    tcase_add_test(tcase, a_path_is_found_at_or_below_its_mount);
     tcase_add_test(tcase, only_autofs_has_a_process_group);
     tcase_add_loop_test(tcase, mountinfo_line_is_parsed_or_refused, 0,
                         (int)(sizeof lines / sizeof *lines));
