@@ -2,21 +2,13 @@
 
 #include <libgen.h>
 #include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "common/text/path.h"
-
-/* The columns of /proc/self/mountinfo. */
-enum {
-    COLUMN_ROOT = 3,
-    COLUMN_POINT,
-    N_COLUMNS
-};
+#include "common/config/mountpoint_line.h"
 
 const char *host_mounts_canonical(const char *path, struct arena *arena)
 {
@@ -43,32 +35,13 @@ const char *host_mounts_canonical(const char *path, struct arena *arena)
 
 struct host_mount host_mounts_find(const char *path, struct arena *arena)
 {
-    struct host_mount mount = { .point = "/" };
-    FILE *table = fopen("/proc/self/mountinfo", "re");
-    char *line = NULL;
-    size_t size = 0;
+    struct mountpoint_line line;
 
-    if (table == NULL) {
-        return mount;
+    if (mountpoint_find_around(path, &line) != 0) {
+        return (struct host_mount){ .point = "/" };
     }
-    while (getline(&line, &size, table) > 0) {
-        const char *columns[N_COLUMNS];
-        const char *point;
-        char *rest = NULL;
-
-        for (size_t i = 0; i < N_COLUMNS; i++) {
-            columns[i] = strtok_r(i == 0 ? line : NULL, " ", &rest);
-        }
-        point = columns[COLUMN_POINT];
-        if (point != NULL && path_is_within(path, point) &&
-            strlen(point) >= strlen(mount.point)) {
-            mount.point = arena_strdup(arena, point);
-            mount.is_whole = strcmp(columns[COLUMN_ROOT], "/") == 0;
-        }
-    }
-    free(line);
-    (void)fclose(table);
-    return mount;
+    return (struct host_mount){ arena_strdup(arena, line.path),
+                                strcmp(line.root, "/") == 0 };
 }
 
 /* The path in sysfs of the whole disk that has `path`, or else a unique name.
