@@ -1,8 +1,9 @@
 #include "common/config/text_file.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdint.h>
+#include <iconv.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -52,52 +53,34 @@ static int read_bytes(int fd, struct text_file *file)
     return -EFBIG;
 }
 
-/* Returns the end of the character at `to`. */
-static char *put_utf8(char *to, uint32_t code)
-{
-    static const uint8_t leads[] = { 0x00, 0xc0, 0xe0, 0xf0 };
-    unsigned n_more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-
-    *to++ = (char)(leads[n_more] | code >> 6 * n_more);
-    while (n_more-- > 0) {
-        *to++ = (char)(0x80u | (code >> 6 * n_more & 0x3fu));
-    }
-    return to;
-}
-
 /* Convert UTF-16 with a byte order mark, as Windows programs may save it, to
- * UTF-8. Other text is left alone. iconv(3) would need a module of glibc that
- * the container image lacks. Errors: -EILSEQ, -ENOMEM */
+ * UTF-8. Other text is left alone. Errors: -EILSEQ, -ELIBACC, -ENOMEM */
 static int decode_utf16(struct text_file *file)
 {
-    const uint8_t *from = (const uint8_t *)file->text;
-    bool is_little_endian = strncmp(file->text, "\xff\xfe", 2) == 0;
-    bool is_valid = file->size % 2 == 0;
-    uint32_t base = 0; /* after a high surrogate: its part of the character */
+    char *from = file->text;
+    size_t n_from = file->size;
+    size_t n_to = 2 * file->size;
     char *converted;
     char *to;
+    iconv_t decoder;
+    int rc;
 
-    if (!is_little_endian && strncmp(file->text, "\xfe\xff", 2) != 0) {
+    assert(from != NULL);
+    if (strncmp(from, "\xff\xfe", 2) != 0 &&
+        strncmp(from, "\xfe\xff", 2) != 0) {
         return 0;
     }
-    to = converted = calloc(1, 2 * file->size + 1);
-    if (converted == NULL) {
-        return -ENOMEM;
+    decoder = iconv_open("UTF-8", "UTF-16");
+    if (decoder == (iconv_t)-1) {
+        return -ELIBACC;
     }
-    for (size_t i = 2; is_valid && i < file->size; i += 2) {
-        uint32_t unit =
-            from[i + is_little_endian] * 256u + from[i + !is_little_endian];
-
-        is_valid = (base != 0) == ((unit & 0xfc00u) == 0xdc00u);
-        if ((unit & 0xfc00u) == 0xd800u) {
-            base = 0x10000u + (unit & 0x3ffu) * 0x400u;
-        } else {
-            to = put_utf8(to, base != 0 ? base + (unit & 0x3ffu) : unit);
-            base = 0;
-        }
-    }
-    replace_text(file, converted, (size_t)(to - converted));
-    return is_valid && base == 0 ? 0 : -EILSEQ;
+    to = converted = calloc(1, n_to + 1);
+    rc = to == NULL                                        ? -ENOMEM
+         : iconv(decoder, &from, &n_from, &to, &n_to) != 0 ? -EILSEQ
+                                                           : 0;
+    (void)iconv_close(decoder);
+    replace_text(file, converted, 2 * file->size - n_to);
+    return rc;
 }
 
 /* Any line may begin with a byte order mark, because files get concatenated. A

@@ -1,6 +1,7 @@
 /* Text files that people write or paste, as any editor may save them: UTF-8
  * with or without a byte order mark, or UTF-16 with one; with lines that end in
- * LF, CR LF or CR. Buffers are wiped, because a file may hold secrets. */
+ * LF, CR LF or CR. Buffers other than those of iconv(3) are wiped, because a
+ * file may hold secrets. */
 #pragma once
 
 #include <stddef.h>
@@ -24,13 +25,13 @@ struct text_file {
  * failure it is zeroed.
  *
  * Errors: those of open(2) and read(2); -EFBIG it has 16 MiB or more; -EILSEQ
- *         invalid UTF-16; -ENOMEM */
+ *         invalid UTF-16; -ELIBACC glibc lacks its module UTF-16.so; -ENOMEM */
 MUST_CHECK int text_file_read(const char *path, struct text_file *ret_file);
 
 /* Decode a copy of the bytes of a file that the caller has read. The rules are
  * those of text_file_read(), but `is_public` is false.
  *
- * Errors: -EILSEQ invalid UTF-16; -ENOMEM */
+ * Errors: -EILSEQ, -ELIBACC, -ENOMEM */
 MUST_CHECK int text_file_from_bytes(const void *bytes,
                                     size_t size,
                                     struct text_file *ret_file);

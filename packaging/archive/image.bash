@@ -15,6 +15,9 @@ make_layer() {
         add_notices "$1" "$3/usr/local" "$path"
     done
     ln -s lib "$3/lib64"
+    path=$(find_library "$1" gconv/UTF-16.so) # for iconv(3)
+    install -D -m 644 -t "$3$(dirname "${path#"$1"}")" "$path" "${path%/*}/gconv-modules"
+    add_notices "$1" "$3/usr/local" "$path"
     awk 1 "$1"/usr/share/ca-certificates/mozilla/*.crt >"$3/etc/ssl/certs/ca-certificates.crt"
     add_notices "$1" "$3/usr/local" "$1/usr/share/ca-certificates"
     echo 'root:x:0:0:root:/root:' >"$3/etc/passwd"

@@ -98,6 +98,7 @@ on_old_glibc() {
         "sysroot_$platform=2.34" libgcc
     make_busybox
     cp -L "$work"/conda/*/sysroot/lib64/{ld-linux*,lib{c,m,resolv}.so.?} "$work/conda/lib/libgcc_s.so.1" "$root/lib"
+    install -D -t "$root/usr/lib64/gconv" "$work"/conda/*/sysroot/usr/lib64/gconv/{UTF-16.so,gconv-modules}
     chroot "$root" /bin/busybox --install /bin
     [[ $(chroot "$root" /lib/libc.so.6) == *"version 2.34"* ]] || fail "this is not glibc 2.34"
     unpack gabion
