@@ -1,7 +1,10 @@
 #include "common/encoding.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <errno.h>
+#include <limits.h>
+#include <openssl/evp.h>
 #include <string.h>
 
 static const char hex_digits[] = "0123456789abcdef";
@@ -51,21 +54,8 @@ int encoding_from_hex(const char *text, size_t size, uint8_t *ret_data)
 
 void encoding_to_base64(const void *data, size_t size, char *ret_text)
 {
-    const uint8_t *bytes = data;
-
-    for (size_t i = 0; i < size; i += 3) {
-        uint32_t group = 0;
-
-        for (size_t j = 0; j < 3; j++) {
-            group = group << 8 | (i + j < size ? bytes[i + j] : 0u);
-        }
-        memset(ret_text, '=', 4);
-        for (size_t j = 0; j < 4 && i + j <= size; j++) {
-            ret_text[j] = base64_digits[group >> (18 - 6 * j) & 63];
-        }
-        ret_text += 4;
-    }
-    *ret_text = '\0';
+    assert(size <= INT_MAX / 2);
+    (void)EVP_EncodeBlock((unsigned char *)ret_text, data, (int)size);
 }
 
 int encoding_from_base64(const char *text,

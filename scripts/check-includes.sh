@@ -94,7 +94,7 @@ complain "$(sources | grep -vE '^(tests/|client/file/(file(_(change|flush|handov
 
 home 'grpc' '^(common/rpc/|tests/)'
 home '(jerasure|gf_complete|reed_sol|galois)' '^common/object/ec\.c'
-home 'openssl' '^(common/(tls|crypto)/|tests/)'
+home 'openssl' '^(common/(tls/|crypto/|encoding\.c)|tests/)'
 home 'isa-l' '^(common/(checksum|object/ec)\.c|tests/sim/)'
 home 'zstd' '^(common/object/compression|cluster/map/map_delta|transfer/stream/frame)\.c'
 home 'jansson' '^(cli|csi|ctl|gateway/(auth|access|sts|events)|transfer/(identity|s3|minio)|tests)/'

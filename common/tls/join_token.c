@@ -16,6 +16,7 @@
 #include <time.h>
 
 #include "common/checksum.h"
+#include "common/encoding.h"
 #include "common/tls/authority.h"
 
 #define VERSION        1u
@@ -25,9 +26,6 @@
 
 /* How far the issuer's clock may be ahead. */
 #define CLOCK_SKEW_MS 300000
-
-static const char digits[] =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 /* ------------------------------------------------------------------- bytes */
 
@@ -67,34 +65,27 @@ static uint32_t sum(const uint8_t bytes[SIZE])
 
 /* -------------------------------------------------------------------- text */
 
-static void encode(const uint8_t bytes[SIZE], char text[JOIN_TOKEN_SIZE])
+/* Exchange the digits of standard base64 with the URL-safe ones. */
+static void swap_digits(char *text)
 {
-    for (size_t i = 0; i < SIZE; i += 3) {
-        uint32_t group = (uint32_t)bytes[i] << 16 |
-                         (uint32_t)bytes[i + 1] << 8 | bytes[i + 2];
+    static const char from[] = "+/-_";
 
-        for (unsigned j = 0; j < 4; j++) {
-            *text++ = digits[group >> (18 - 6 * j) & 63];
-        }
+    for (; (text = strpbrk(text, from)) != NULL; text++) {
+        *text = "-_+/"[strchr(from, *text) - from];
     }
-    *text = '\0';
 }
 
 static bool decode(const char *text, uint8_t bytes[SIZE])
 {
-    if (strlen(text) != JOIN_TOKEN_SIZE - 1 ||
-        strspn(text, digits) != JOIN_TOKEN_SIZE - 1) {
+    char standard[JOIN_TOKEN_SIZE];
+    size_t size;
+
+    if (strlen(text) != sizeof standard - 1) {
         return false;
     }
-    for (size_t i = 0; i < SIZE; i += 3) {
-        uint32_t group = 0;
-
-        for (unsigned j = 0; j < 4; j++) {
-            group = group << 6 | (uint32_t)(strchr(digits, *text++) - digits);
-        }
-        (void)put(bytes + i, group, 3);
-    }
-    return true;
+    swap_digits(memcpy(standard, text, sizeof standard));
+    return encoding_from_base64(standard, SIZE, bytes, &size) == 0 &&
+           size == SIZE;
 }
 
 /* ------------------------------------------------------------------- tokens */
@@ -119,7 +110,8 @@ int join_token_issue(const struct authority *authority,
     }
     if (rc == 0) {
         (void)put(bytes + SUMMED_SIZE, sum(bytes), SIZE - SUMMED_SIZE);
-        encode(bytes, text);
+        encoding_to_base64(bytes, SIZE, text);
+        swap_digits(text);
     }
     return rc;
 }
