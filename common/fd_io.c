@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 /* A NULL `offset` selects the file position. */
@@ -147,6 +148,16 @@ int fd_sync_parent(const char *path)
     rc = fsync(fd) == 0 ? 0 : -errno;
     (void)close(fd);
     return rc;
+}
+
+void fd_raise_limit(uint64_t wanted)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < wanted) {
+        limit.rlim_cur = wanted < limit.rlim_max ? wanted : limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
 }
 
 int fd_lowest_free(void)

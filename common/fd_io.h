@@ -41,6 +41,9 @@ MUST_CHECK int fd_open_parent(const char *path);
 /* Sync the directory that contains `path`, to make a new name durable. */
 MUST_CHECK int fd_sync_parent(const char *path);
 
+/* Raise the soft limit on descriptors to `wanted`, or as far as is allowed. */
+void fd_raise_limit(uint64_t wanted);
+
 /* Return the lowest descriptor that is not in use. Errors: -EMFILE and others
  */
 MUST_CHECK int fd_lowest_free(void);

@@ -1,7 +1,6 @@
 #include "common/thread/process.h"
 
 #include <ctype.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -12,6 +11,7 @@
 
 #include "common/array.h"
 #include "common/config/mountpoint_line.h"
+#include "common/local_dir.h"
 
 /* Its place in /proc/PID/stat, counted from the command name. */
 #define START_TIME_FIELD 20
@@ -31,6 +31,26 @@ FILE *process_open(pid_t thread, const char *name)
 
     (void)snprintf(path, sizeof path, "/proc/%d/%s", thread, name);
     return thread != 0 && is_proc_ours() ? fopen(path, "re") : NULL;
+}
+
+size_t process_read(pid_t thread, const char *name, char *ret_text, size_t size)
+{
+    FILE *file = process_open(thread, name);
+    size_t n = 0;
+
+    if (file != NULL) {
+        n = fread(ret_text, 1, size - 1, file);
+        (void)fclose(file);
+    }
+    ret_text[n] = '\0';
+    return n;
+}
+
+long process_status_number(const char *status, const char *key)
+{
+    const char *line = strstr(status, key);
+
+    return line != NULL ? strtol(line + strlen(key), NULL, 10) : 0;
 }
 
 bool process_is_same(pid_t a, pid_t b)
@@ -54,14 +74,10 @@ bool process_is_gone(pid_t thread)
 
 int process_start_time(pid_t process, uint64_t *ret_ticks)
 {
-    FILE *file = process_open(process, "stat");
-    char text[512] = "";
+    char text[512];
     const char *field;
 
-    if (file != NULL) {
-        text[fread(text, 1, sizeof text - 1, file)] = '\0';
-        (void)fclose(file);
-    }
+    (void)process_read(process, "stat", text, sizeof text);
     field = strrchr(text, ')');
     if (field != NULL && strncmp(field, ") Z", strlen(") Z")) == 0) {
         return -ESRCH;
@@ -195,70 +211,51 @@ void process_maps_free(struct process_maps *maps)
     *maps = (struct process_maps){ .n = 0 };
 }
 
-static const struct dirent *next_entry(DIR *directory)
+static const char *name_list(pid_t thread, const char *name, char ret_path[64])
 {
-    /* No other thread has the stream. NOLINTNEXTLINE(concurrency-mt-unsafe) */
-    return readdir(directory);
+    (void)snprintf(ret_path, 64, "/proc/%d/%s", (int)thread, name);
+    return ret_path;
 }
 
 static bool is_direct(pid_t thread, const char *descriptor)
 {
+    char name[32];
     char text[64];
-    FILE *file;
-    bool is_read;
 
-    (void)snprintf(text, sizeof text, "fdinfo/%.20s", descriptor);
-    file = process_open(thread, text);
-    if (file == NULL) {
-        return false;
-    }
-    is_read = fscanf(file, "pos: %*s flags: %20s", text) == 1;
-    (void)fclose(file);
-    return is_read && (strtoul(text, NULL, 8) & O_DIRECT) != 0;
+    (void)snprintf(name, sizeof name, "fdinfo/%.20s", descriptor);
+    (void)process_read(thread, name, text, sizeof text);
+    return sscanf(text, "pos: %*s flags: %20s", name) == 1 &&
+           (strtoul(name, NULL, 8) & O_DIRECT) != 0;
 }
 
 bool process_has_direct_io(pid_t thread)
 {
     char path[64];
-    const struct dirent *entry;
+    LOCAL_DIR(fds, AT_FDCWD, name_list(thread, "fdinfo", path));
     bool is_found = false;
-    DIR *directory;
 
-    (void)snprintf(path, sizeof path, "/proc/%d/fdinfo", (int)thread);
-    directory = opendir(path);
-    if (directory == NULL) {
-        return false;
+    while (!is_found && local_dir_next(&fds)) {
+        is_found = is_direct(thread, fds.name);
     }
-    while (!is_found && (entry = next_entry(directory)) != NULL) {
-        is_found = entry->d_name[0] != '.' && is_direct(thread, entry->d_name);
-    }
-    (void)closedir(directory);
     return is_found;
 }
 
 bool process_has_file_like(pid_t thread, uint64_t size, struct timespec mtime)
 {
     char path[64];
-    const struct dirent *entry;
+    LOCAL_DIR(fds, AT_FDCWD, name_list(thread, "fd", path));
     bool is_found = false;
-    DIR *directory;
 
-    (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)thread);
-    directory = opendir(path);
-    if (directory == NULL) {
-        return false;
-    }
-    while (!is_found && (entry = next_entry(directory)) != NULL) {
+    while (!is_found && local_dir_next(&fds)) {
         struct statx known;
 
-        is_found = statx(dirfd(directory), entry->d_name, AT_STATX_DONT_SYNC,
+        is_found = statx(fds.fd, fds.name, AT_STATX_DONT_SYNC,
                          STATX_TYPE | STATX_SIZE | STATX_MTIME, &known) == 0 &&
                    S_ISREG(known.stx_mode) && known.stx_size == size &&
                    known.stx_mtime.tv_sec == mtime.tv_sec &&
                    (known.stx_mtime.tv_nsec == mtime.tv_nsec ||
                     known.stx_mtime.tv_nsec == 0);
     }
-    (void)closedir(directory);
     return is_found;
 }
 
@@ -281,27 +278,18 @@ bool process_is_file(int fd, dev_t device, uint64_t number)
 int process_open_file(pid_t thread, dev_t device, uint64_t number)
 {
     char path[64];
-    const struct dirent *entry;
-    DIR *directory;
+    LOCAL_DIR(fds, AT_FDCWD, name_list(thread, "fd", path));
     int fd = -1;
-    int at;
 
-    (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)thread);
-    directory = opendir(path);
-    if (directory == NULL) {
-        return -1;
-    }
-    at = dirfd(directory);
-    while (fd < 0 && (entry = next_entry(directory)) != NULL) {
-        if (is_file(at, entry->d_name, device, number)) {
-            fd = openat(at, entry->d_name, O_PATH | O_CLOEXEC);
+    while (fd < 0 && local_dir_next(&fds)) {
+        if (is_file(fds.fd, fds.name, device, number)) {
+            fd = openat(fds.fd, fds.name, O_PATH | O_CLOEXEC);
         }
         if (fd >= 0 && !process_is_file(fd, device, number)) { /* reused */
             (void)close(fd);
             fd = -1;
         }
     }
-    (void)closedir(directory);
     return fd;
 }
 
@@ -336,20 +324,10 @@ static void add_children(struct process_set *set, pid_t thread)
 /* 0 if the thread is not visible. */
 static pid_t find_main_thread(pid_t thread)
 {
-    FILE *file = process_open(thread, "status");
-    char line[128];
-    long id = 0;
+    char status[256];
 
-    if (file == NULL) {
-        return 0;
-    }
-    while (id == 0 && fgets(line, sizeof line, file) != NULL) {
-        if (strncmp(line, "Tgid:", strlen("Tgid:")) == 0) {
-            id = strtol(line + strlen("Tgid:"), NULL, 10);
-        }
-    }
-    (void)fclose(file);
-    return (pid_t)id;
+    (void)process_read(thread, "status", status, sizeof status);
+    return (pid_t)process_status_number(status, "\nTgid:");
 }
 
 void process_set_add_family(struct process_set *set, pid_t thread)
@@ -404,20 +382,15 @@ void process_set_add_mappers(struct process_set *set,
                              dev_t device,
                              uint64_t number)
 {
-    DIR *directory = opendir("/proc");
-    const struct dirent *entry;
+    LOCAL_DIR(processes, AT_FDCWD, "/proc");
 
-    if (directory == NULL) {
-        return;
-    }
-    while ((entry = next_entry(directory)) != NULL) {
-        pid_t process = (pid_t)strtol(entry->d_name, NULL, 10);
+    while (local_dir_next(&processes)) {
+        pid_t process = (pid_t)strtol(processes.name, NULL, 10);
 
         if (has_mapped(process, device, number)) {
             add_thread(set, process);
         }
     }
-    (void)closedir(directory);
 }
 
 void process_set_free(struct process_set *set)

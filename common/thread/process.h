@@ -10,6 +10,16 @@
 /* Open /proc/THREAD/NAME. NULL: the thread is gone or not visible. */
 FILE *process_open(pid_t thread, const char *name);
 
+/* Read the start of that file, and add a NUL. Returns the number of bytes,
+ * which is 0 after a failure. */
+size_t process_read(pid_t thread,
+                    const char *name,
+                    char *ret_text,
+                    size_t size);
+
+/* The number after a key such as "\nPPid:" in the text of "status", or 0. */
+long process_status_number(const char *status, const char *key);
+
 /* Whether the threads are known to belong to one process. */
 bool process_is_same(pid_t a, pid_t b);
 
