@@ -13,37 +13,20 @@
 /* How far the time of the last removal in the ledger may be behind. */
 #define RECORD_NS INT64_C(1000000000)
 
-/* The number in a line of /proc/THREAD/status that has this key, or -1. */
-static long parse_field(const char *line, const char *key)
-{
-    return strncmp(line, key, strlen(key)) == 0
-               ? strtol(line + strlen(key), NULL, 10)
-               : -1;
-}
-
 /* Runtimes such as Go's move one task between threads. Processes count as one
  * program if they have the same name and parent, like those of `xargs rm`. */
 static pid_t read_process(pid_t thread, uint32_t *ret_program)
 {
-    char line[128];
-    long process = -1;
-    long parent = -1;
-    FILE *file = process_open(thread, "status");
+    char status[256];
+    size_t n = process_read(thread, "status", status, sizeof status);
+    pid_t process = (pid_t)process_status_number(status, "\nTgid:");
 
-    *ret_program = 0;
-    if (file == NULL) {
-        return thread;
-    }
-    if (fgets(line, sizeof line, file) != NULL) { /* the name */
-        *ret_program = checksum_crc32c(line, strlen(line));
-    }
-    while (parent < 0 && fgets(line, sizeof line, file) != NULL) {
-        process = process < 0 ? parse_field(line, "Tgid:") : process;
-        parent = parse_field(line, "PPid:");
-    }
-    (void)fclose(file);
-    *ret_program += (uint32_t)parent;
-    return process > 0 ? (pid_t)process : thread;
+    /* The first line has the name. */
+    *ret_program = n == 0
+                       ? 0
+                       : checksum_crc32c(status, strcspn(status, "\n")) +
+                             (uint32_t)process_status_number(status, "\nPPid:");
+    return process > 0 ? process : thread;
 }
 
 static size_t index_of(pid_t id)

@@ -128,15 +128,10 @@ static unsigned long read_field(uint32_t tid,
                                 int n_before,
                                 unsigned long fallback)
 {
-    FILE *file = process_open((pid_t)tid, "stat");
-    char text[256] = "";
+    char text[256];
     const char *field;
 
-    if (file == NULL) {
-        return fallback;
-    }
-    text[fread(text, 1, sizeof text - 1, file)] = '\0';
-    (void)fclose(file);
+    (void)process_read((pid_t)tid, "stat", text, sizeof text);
     field = strrchr(text, ')');
     for (int i = 0; field != NULL && i <= n_before; i++) {
         field = strchr(field + 1, ' ');
@@ -591,14 +586,8 @@ bool caller_shares_user_namespace(uint32_t tid)
 
 void caller_program(uint32_t tid, char ret_name[CALLER_PROGRAM_SIZE])
 {
-    FILE *file = process_open((pid_t)tid, "comm");
-
-    ret_name[0] = '\0';
-    if (file != NULL) {
-        ret_name[fread(ret_name, 1, CALLER_PROGRAM_SIZE - 1, file)] = '\0';
-        ret_name[strcspn(ret_name, "\n")] = '\0';
-        (void)fclose(file);
-    }
+    (void)process_read((pid_t)tid, "comm", ret_name, CALLER_PROGRAM_SIZE);
+    ret_name[strcspn(ret_name, "\n")] = '\0';
 }
 
 bool caller_is_forked(uint32_t tid)

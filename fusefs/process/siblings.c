@@ -47,21 +47,11 @@ int siblings_copy_fd(pid_t pid, int fd)
 
 /* -------------------------------------------------------------- one process */
 
-static void read_start(pid_t pid, const char *name, char *ret_text, size_t size)
-{
-    FILE *file = process_open(pid, name);
-
-    ret_text[file != NULL ? fread(ret_text, 1, size - 1, file) : 0] = '\0';
-    if (file != NULL) {
-        (void)fclose(file);
-    }
-}
-
 static bool has_client_name(pid_t pid)
 {
     char name[32];
 
-    read_start(pid, "comm", name, sizeof name);
+    (void)process_read(pid, "comm", name, sizeof name);
     return strcmp(name, "gabion-fusefs\n") == 0 ||
            strcmp(name, "gabion-respawn\n") == 0;
 }
@@ -72,7 +62,7 @@ static bool has_same_user(pid_t pid)
     char status[512];
     char line[48];
 
-    read_start(pid, "status", status, sizeof status);
+    (void)process_read(pid, "status", status, sizeof status);
     (void)snprintf(line, sizeof line, "\nUid:\t%u\t%u\t", (unsigned)getuid(),
                    (unsigned)geteuid());
     return strstr(status, line) != NULL;
@@ -82,13 +72,10 @@ static bool has_same_user(pid_t pid)
 pid_t siblings_find_top(const struct sibling *sibling)
 {
     char status[512];
-    const char *line;
     pid_t parent;
 
-    read_start(sibling->pid, "status", status, sizeof status);
-    line = strstr(status, "\nPPid:");
-    parent =
-        line != NULL ? (pid_t)strtol(line + strlen("\nPPid:"), NULL, 10) : 0;
+    (void)process_read(sibling->pid, "status", status, sizeof status);
+    parent = (pid_t)process_status_number(status, "\nPPid:");
     return has_client_name(parent) ? parent : sibling->pid;
 }
 

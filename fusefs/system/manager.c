@@ -61,15 +61,10 @@ int manager_connect_user(struct sd_bus **ret_bus)
  * which signals the remaining processes and has no socket. */
 static bool is_in_last_phase(void)
 {
-    FILE *file = process_open(1, "comm");
     char name[32];
-    bool is = file != NULL && fgets(name, sizeof name, file) != NULL &&
-              strcmp(name, "systemd-shutdow\n") == 0;
 
-    if (file != NULL) {
-        (void)fclose(file);
-    }
-    return is;
+    (void)process_read(1, "comm", name, sizeof name);
+    return strcmp(name, "systemd-shutdow\n") == 0;
 }
 
 /* A call would wait for the handshake without regard to its timeout. */

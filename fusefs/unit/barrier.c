@@ -369,13 +369,9 @@ static int open_signals(void)
 /* systemd leaves a process running if its command line begins with "@". */
 static bool could_write(pid_t pid)
 {
-    FILE *file = process_open(pid, "cmdline");
-    char line[64] = "";
-    size_t n = file != NULL ? fread(line, 1, sizeof line - 1, file) : 0;
+    char line[64];
+    size_t n = process_read(pid, "cmdline", line, sizeof line);
 
-    if (file != NULL) {
-        (void)fclose(file);
-    }
     return pid != 1 && n > 0 && line[0] != '@' &&
            memmem(line, n, BARRIER_OPTION, sizeof BARRIER_OPTION) == NULL;
 }

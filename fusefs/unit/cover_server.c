@@ -74,14 +74,10 @@ static bool manages_mounts(uint32_t thread)
         "systemd*\n", "(*)\n",     "mount*\n",      "umount*\n",  "gabion-*\n",
         "df\n",       "findmnt\n", "fusermount*\n", "realpath\n",
     };
-    FILE *file = process_open((pid_t)thread, "comm");
-    char name[32] = "";
+    char name[32];
     bool is_found = false;
 
-    if (file != NULL) {
-        (void)!fgets(name, sizeof name, file);
-        (void)fclose(file);
-    }
+    (void)process_read((pid_t)thread, "comm", name, sizeof name);
     for (size_t i = 0; i < sizeof patterns / sizeof *patterns; i++) {
         is_found = is_found || fnmatch(patterns[i], name, 0) == 0;
     }
