@@ -1,7 +1,7 @@
 #include "cli/local_cluster.h"
 
-#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +14,7 @@
 #include "cli/node_files.h"
 #include "common/clock.h"
 #include "common/config/setting.h"
+#include "common/local_dir.h"
 #include "common/tls/authority.h"
 #include "common/tls/identity.h"
 
@@ -140,18 +141,13 @@ static void offer_renewed(struct newest *newest)
  * they are searched only if a renewal is due. */
 static char *find_node_identity(struct arena *arena)
 {
-    DIR *dir = opendir(config_dir());
+    LOCAL_DIR(dir, AT_FDCWD, config_dir());
     struct newest newest = { 0 };
-    const struct dirent *entry;
 
-    /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread */
-    while (dir != NULL && (entry = readdir(dir)) != NULL) {
-        if (fnmatch("node-*.pem", entry->d_name, 0) == 0) {
-            offer(&newest, config_dir(), entry->d_name);
+    while (local_dir_next(&dir)) {
+        if (fnmatch("node-*.pem", dir.name, 0) == 0) {
+            offer(&newest, config_dir(), dir.name);
         }
-    }
-    if (dir != NULL) {
-        (void)closedir(dir);
     }
     if (newest.path != NULL &&
         clock_real_s() - newest.time > AUTHORITY_RENEWABLE_VALID_S / 2) {

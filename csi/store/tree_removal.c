@@ -3,12 +3,13 @@
  * tree. */
 #include "csi/store/tree_removal.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "common/local_dir.h"
 
 /* A directory to remove. Its subdirectories are above it on the stack. */
 struct step {
@@ -68,8 +69,7 @@ static int go_to(struct walk *walk, int from, const char *name)
 
 static int remove_or_push(struct walk *walk, const char *name)
 {
-    if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ||
-        unlinkat(walk->fd, name, 0) == 0 || errno == ENOENT) {
+    if (unlinkat(walk->fd, name, 0) == 0 || errno == ENOENT) {
         return 0;
     }
     return errno == EISDIR ? push(walk, name) : -errno;
@@ -78,30 +78,13 @@ static int remove_or_push(struct walk *walk, const char *name)
 /* Remove the files of the current directory, and push its subdirectories. */
 static int clear(struct walk *walk)
 {
-    int fd = fcntl(walk->fd, F_DUPFD_CLOEXEC, 0);
-    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+    LOCAL_DIR(dir, walk->fd, NULL);
     int rc = 0;
 
-    if (dir == NULL) {
-        rc = -errno;
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        return rc;
+    while (rc == 0 && local_dir_next(&dir)) {
+        rc = remove_or_push(walk, dir.name);
     }
-    while (rc == 0) {
-        const struct dirent *entry;
-
-        errno = 0;
-        entry = readdir(dir); /* NOLINT: the stream is not shared */
-        if (entry == NULL) {
-            rc = -errno;
-            break;
-        }
-        rc = remove_or_push(walk, entry->d_name);
-    }
-    (void)closedir(dir);
-    return rc;
+    return rc != 0 ? rc : dir.rc;
 }
 
 static int enter(struct walk *walk)

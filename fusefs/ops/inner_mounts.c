@@ -1,7 +1,7 @@
 #include "fusefs/ops/inner_mounts.h"
 
 #include <assert.h>
-#include <dirent.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +13,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/config/mountpoint_line.h"
+#include "common/local_dir.h"
 #include "common/thread/process.h"
 
 #include "client/ledger/handover_marks.h"
@@ -140,20 +141,17 @@ void inner_mounts_find(dev_t device,
 {
     struct search search = { device, directory, .found = ret_mounts };
     int64_t began_ns = processor_ns();
-    DIR *processes = clock_mono_ns() >= rest_until_ns ? opendir("/proc") : NULL;
-    const struct dirent *entry;
 
     assert(directory[0] != '/' && directory[strlen(directory) - 1] == '/');
     *ret_mounts = (struct inner_mounts){ .is_found = false };
-    if (processes == NULL) {
+    if (clock_mono_ns() < rest_until_ns) {
         return;
     }
+    LOCAL_DIR(processes, AT_FDCWD, "/proc");
     search_process(&search, getpid());
-    /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
-    while ((entry = readdir(processes)) != NULL) {
-        search_process(&search, (pid_t)strtol(entry->d_name, NULL, 10));
+    while (local_dir_next(&processes)) {
+        search_process(&search, (pid_t)strtol(processes.name, NULL, 10));
     }
-    (void)closedir(processes);
     free(search.namespaces);
     if (!search.has_any) {
         rest_until_ns =

@@ -4,7 +4,6 @@
 #include "fusefs/process/siblings.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -15,6 +14,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "common/local_dir.h"
 #include "common/thread/process.h"
 #include "fusefs/process/succession.h"
 
@@ -132,24 +132,17 @@ static bool read_origin(int fd,
  * which the caller closes in any case. */
 static bool read_fds(uint64_t cluster, struct sibling *sibling)
 {
-    const struct dirent *entry;
     bool has_origin = false;
     char path[64];
-    DIR *fds;
 
     assert(sibling->device < 0);
     (void)snprintf(path, sizeof path, "/proc/%d/fd", sibling->pid);
-    fds = opendir(path);
-    if (fds == NULL) {
-        return false;
-    }
-    /* No other thread has the stream. */
-    while ((entry = readdir(fds)) != NULL) { /* NOLINT */
-        int fd = (int)strtol(entry->d_name, NULL, 10);
+    LOCAL_DIR(fds, AT_FDCWD, path);
+    while (local_dir_next(&fds)) {
+        int fd = (int)strtol(fds.name, NULL, 10);
         char target[32] = "";
 
-        if (readlinkat(dirfd(fds), entry->d_name, target, sizeof target - 1) <
-            0) {
+        if (readlinkat(fds.fd, fds.name, target, sizeof target - 1) < 0) {
             continue;
         }
         target[strcspn(target, " ")] = '\0'; /* before "(deleted)" */
@@ -161,7 +154,6 @@ static bool read_fds(uint64_t cluster, struct sibling *sibling)
             (void)close(fd);
         }
     }
-    (void)closedir(fds);
     return has_origin;
 }
 
@@ -201,18 +193,13 @@ static void examine(const struct search *search, pid_t pid)
 void siblings_visit(uint64_t cluster, sibling_visitor *visit, void *context)
 {
     const struct search search = { cluster, visit, context };
-    DIR *processes = opendir("/proc");
-    const struct dirent *entry;
+    LOCAL_DIR(processes, AT_FDCWD, "/proc");
 
-    if (processes == NULL) {
-        return;
-    }
-    while ((entry = readdir(processes)) != NULL) { /* NOLINT: as above */
-        pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
+    while (local_dir_next(&processes)) {
+        pid_t pid = (pid_t)strtol(processes.name, NULL, 10);
 
         if (pid > 0 && pid != getpid() && has_client_name(pid)) {
             examine(&search, pid);
         }
     }
-    (void)closedir(processes);
 }

@@ -1,6 +1,5 @@
 #include "fusefs/system/mountpoint.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -22,6 +21,7 @@
 
 #include "common/array.h"
 #include "common/config.h"
+#include "common/local_dir.h"
 #include "common/log.h"
 #include "common/thread/spawn.h"
 
@@ -286,23 +286,12 @@ bool mountpoint_has_entries(const char *path)
                : mountpoint_is_covered(path)
                    ? mountpoint_open_bare(path)
                    : open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = bare >= 0 ? fdopendir(bare) : NULL;
-    const struct dirent *entry;
-    bool has = false;
+    LOCAL_DIR(dir, bare, NULL);
 
-    if (dir == NULL) {
-        if (bare >= 0) {
-            (void)close(bare);
-        }
-        return false;
+    if (bare >= 0) {
+        (void)close(bare);
     }
-    /* No other thread has the stream. */
-    while (!has && (entry = readdir(dir)) != NULL) { /* NOLINT */
-        has =
-            strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
-    }
-    (void)closedir(dir);
-    return has;
+    return local_dir_next(&dir);
 }
 
 static int check_device(struct errmsg *msg)

@@ -9,7 +9,6 @@
 #include "fusefs/unit/barrier.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -29,6 +28,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/local_dir.h"
 #include "common/log.h"
 #include "common/text/path.h"
 #include "common/thread/process.h"
@@ -93,23 +93,17 @@ static int set_immutable(int dir, bool is_immutable)
  * empty. NOLINTNEXTLINE(misc-no-recursion) */
 static bool watch(int group, int dir, unsigned depth, unsigned *n_left)
 {
-    DIR *stream = fdopendir(dup(dir));
-    const struct dirent *entry;
-    bool is_empty = stream != NULL;
+    LOCAL_DIR(stream, dir, NULL);
+    bool is_empty = stream.rc == 0;
 
     assert(depth <= DEPTH_MAX);
-    /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
-    while (stream != NULL && *n_left > 0 && (entry = readdir(stream)) != NULL) {
+    while (*n_left > 0 && local_dir_next(&stream)) {
         int child = -1;
 
-        if (strcmp(entry->d_name, ".") == 0 ||
-            strcmp(entry->d_name, "..") == 0) {
-            continue;
-        }
         is_empty = false;
         if (depth < DEPTH_MAX &&
-            (entry->d_type == DT_DIR || entry->d_type == DT_UNKNOWN)) {
-            child = openat(dir, entry->d_name,
+            (stream.type == DT_DIR || stream.type == DT_UNKNOWN)) {
+            child = openat(dir, stream.name,
                            O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
         }
         if (child >= 0) {
@@ -117,9 +111,6 @@ static bool watch(int group, int dir, unsigned depth, unsigned *n_left)
             (void)watch(group, child, depth + 1, n_left);
             (void)close(child);
         }
-    }
-    if (stream != NULL) {
-        (void)closedir(stream);
     }
     if (group >= 0 &&
         fanotify_mark(group, FAN_MARK_ADD,

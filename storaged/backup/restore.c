@@ -1,7 +1,7 @@
 #include "storaged/backup/restore.h"
 
-#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -12,6 +12,7 @@
 
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
+#include "common/local_dir.h"
 #include "storaged/backup/backup_manifest.h"
 #include "storaged/block/index_place.h"
 #include "storaged/extract/file_copy.h"
@@ -75,16 +76,11 @@ static void remove_entry(const char *dir, const char *name)
 /* Remove a directory that holds only files. */
 static void remove_directory(const char *path)
 {
-    DIR *dir = opendir(path);
-    const struct dirent *entry;
+    LOCAL_DIR(dir, AT_FDCWD, path);
 
-    if (dir == NULL) {
-        return;
+    while (local_dir_next(&dir)) {
+        (void)unlinkat(dir.fd, dir.name, 0);
     }
-    while ((entry = readdir(dir)) != NULL) { /* NOLINT: a private stream */
-        (void)unlinkat(dirfd(dir), entry->d_name, 0);
-    }
-    (void)closedir(dir);
     (void)rmdir(path);
 }
 

@@ -1,6 +1,5 @@
 #include "storaged/health/restart.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -11,6 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/local_dir.h"
 #include "common/thread/backoff.h"
 
 #define VARIABLE "GABION_RESTART"
@@ -57,19 +57,14 @@ struct restart restart_plan(const struct restart *last,
 /* Call `visit` for each descriptor but the standard ones. */
 static void visit_descriptors(void (*visit)(int fd))
 {
-    DIR *dir = opendir("/proc/self/fd");
-    const struct dirent *entry;
+    LOCAL_DIR(dir, AT_FDCWD, "/proc/self/fd");
 
-    /* Each stream is read by one thread. */
-    while (dir != NULL && (entry = readdir(dir)) != NULL) { /* NOLINT */
-        long fd = strtol(entry->d_name, NULL, 10);
+    while (local_dir_next(&dir)) {
+        long fd = strtol(dir.name, NULL, 10);
 
         if (fd > STDERR_FILENO) {
             visit((int)fd);
         }
-    }
-    if (dir != NULL) {
-        (void)closedir(dir);
     }
 }
 

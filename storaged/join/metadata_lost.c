@@ -1,6 +1,5 @@
 #include "storaged/join/metadata_lost.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -9,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/fd_io.h"
+#include "common/local_dir.h"
 #include "common/log.h"
 #include "storaged/join/formation_file.h"
 
@@ -31,26 +31,15 @@ static int find(const struct superblock *superblock, const char *name)
  * has had metadata even if the marker file is lost too. */
 static bool has_blocks(const struct superblock *superblock)
 {
-    int fd = openat(superblock_directory(superblock), SEGMENTS,
-                    O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
-    const struct dirent *entry;
+    LOCAL_DIR(dir, superblock_directory(superblock), SEGMENTS);
     bool found = false;
 
-    if (dir == NULL) {
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        return false;
-    }
-    /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
-    while (!found && (entry = readdir(dir)) != NULL) {
+    while (!found && local_dir_next(&dir)) {
         struct stat st;
 
-        found = fstatat(fd, entry->d_name, &st, 0) == 0 &&
-                S_ISREG(st.st_mode) && st.st_size > 0;
+        found = fstatat(dir.fd, dir.name, &st, 0) == 0 && S_ISREG(st.st_mode) &&
+                st.st_size > 0;
     }
-    (void)closedir(dir);
     return found;
 }
 

@@ -1,15 +1,17 @@
 #include "storaged/state/data_dir.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
 #include <pwd.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "common/local_dir.h"
 
 #define USER_NAME_SIZE 64
 
@@ -54,32 +56,21 @@ struct scan {
     struct errmsg *msg;             /* borrowed */
 };
 
-static const struct dirent *next_entry(DIR *dir)
-{
-    /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread reads each stream */
-    return dir != NULL ? readdir(dir) : NULL;
-}
-
 /* A directory that cannot be listed is skipped. */
 static int scan_class(struct scan *scan, const struct file_class *class)
 {
-    const struct dirent *entry;
-    DIR *dir;
     int rc = 0;
 
     scan->class = class;
     (void)snprintf(scan->path, sizeof scan->path, "%s%s", scan->data,
                    class->dir);
-    dir = opendir(scan->path);
-    while (rc == 0 && (entry = next_entry(dir)) != NULL) {
-        if (fnmatch(class->pattern, entry->d_name, FNM_EXTMATCH) == 0) {
+    LOCAL_DIR(dir, AT_FDCWD, scan->path);
+    while (rc == 0 && local_dir_next(&dir)) {
+        if (fnmatch(class->pattern, dir.name, FNM_EXTMATCH) == 0) {
             (void)snprintf(scan->path, sizeof scan->path, "%s%s/%s", scan->data,
-                           class->dir, entry->d_name);
-            rc = scan->visit(scan, dirfd(dir), entry->d_name);
+                           class->dir, dir.name);
+            rc = scan->visit(scan, dir.fd, dir.name);
         }
-    }
-    if (dir != NULL) {
-        (void)closedir(dir);
     }
     return rc;
 }
@@ -269,16 +260,11 @@ int data_dir_give(const char *data, const char *parent, const char *name)
 
 bool data_dir_is_empty(const char *path)
 {
-    DIR *dir = opendir(path);
-    const struct dirent *entry;
-    bool is_empty = dir != NULL;
+    LOCAL_DIR(dir, AT_FDCWD, path);
+    bool is_empty = dir.rc == 0;
 
-    while (is_empty && (entry = next_entry(dir)) != NULL) {
-        is_empty =
-            fnmatch("@(.|..|lost+found)", entry->d_name, FNM_EXTMATCH) == 0;
-    }
-    if (dir != NULL) {
-        (void)closedir(dir);
+    while (is_empty && local_dir_next(&dir)) {
+        is_empty = strcmp(dir.name, "lost+found") == 0;
     }
     return is_empty;
 }

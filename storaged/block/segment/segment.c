@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/array.h"
+#include "common/local_dir.h"
 #include "common/sorted.h"
 #include "storaged/state/bad_sector.h"
 
@@ -82,30 +83,14 @@ int segment_list(int dir_fd,
                  struct segment_file **list,
                  size_t *n)
 {
-    const struct dirent *entry;
-    int fd = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
-    int rc = 0;
+    LOCAL_DIR(dir, dir_fd, ".");
+    int rc = dir.rc;
 
-    if (dir == NULL) {
-        rc = -errno;
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        return rc;
+    while (rc == 0 && local_dir_next(&dir)) {
+        rc = add_file(dir.stream, dir.name, list, n);
     }
-    errno = 0;
-    /* Each stream is read by one thread. */
-    while (rc == 0 && (entry = readdir(dir)) != NULL) { /* NOLINT */
-        rc = add_file(dir, entry->d_name, list, n);
-        errno = 0;
-    }
-    if (rc == 0 && !allow_partial) {
-        rc = -errno;
-    }
-    (void)closedir(dir);
     SORT(*list, *n, segment_file_by_number);
-    return rc;
+    return rc != 0 || allow_partial ? rc : dir.rc;
 }
 
 /* Fill `window` with the header and payload that remain after the first `skip`

@@ -1,8 +1,8 @@
 #include "storaged/meta/shard/copy_source.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -16,6 +16,7 @@
 #include <sqlite3.h>
 
 #include "common/clock.h"
+#include "common/local_dir.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
@@ -509,22 +510,18 @@ void copy_source_remove(struct copy_source *source, uint32_t group)
  * it. */
 static int empty_directory(const char *path)
 {
-    DIR *dir;
-    const struct dirent *entry;
-
     if (mkdir(path, 0700) != 0 && errno != EEXIST) {
         return errno == ENOSPC ? -ENOSPC : -EIO;
     }
-    dir = opendir(path);
-    if (dir == NULL) {
+    LOCAL_DIR(dir, AT_FDCWD, path);
+    if (dir.rc != 0) {
         return -EIO;
     }
-    while ((entry = readdir(dir)) != NULL) { /* NOLINT */
-        if (strncmp(entry->d_name, "shard-", 6) == 0) {
-            (void)unlinkat(dirfd(dir), entry->d_name, 0);
+    while (local_dir_next(&dir)) {
+        if (strncmp(dir.name, "shard-", 6) == 0) {
+            (void)unlinkat(dir.fd, dir.name, 0);
         }
     }
-    (void)closedir(dir);
     return 0;
 }
 
