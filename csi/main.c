@@ -10,6 +10,7 @@
 
 #include "common/command_line.h"
 #include "common/log.h"
+#include "common/thread/signal_set.h"
 
 #include "csi/server.h"
 #include "csi/store/remover.h"
@@ -152,15 +153,11 @@ static int run(struct options *options, struct errmsg *msg)
     static struct remover remover;
     struct driver *driver = &options->driver;
     const char *path = options->endpoint + strlen("unix://");
-    sigset_t signals;
+    const sigset_t signals = SIGNAL_SET_BLOCKED(SIGINT, SIGTERM);
     int signo;
     int rc;
 
     (void)signal(SIGPIPE, SIG_IGN);
-    (void)sigemptyset(&signals);
-    (void)sigaddset(&signals, SIGINT);
-    (void)sigaddset(&signals, SIGTERM);
-    (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
     (void)umask(066); /* only the owner may connect to the sockets */
     driver->kubelet_endpoint = path;
     driver->remover = options->is_controller ? &remover : NULL;

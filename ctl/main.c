@@ -3,13 +3,13 @@
 #include <errno.h>
 #include <stdio.h>
 #include <sys/param.h>
-#include <sys/resource.h>
 
 #include "cli/admin/newest_map.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/tree_arguments.h"
 #include "common/buf.h"
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "ctl/util/program.h"
 
@@ -117,18 +117,6 @@ static int dispatch(struct tree_call *call, char *const *argv)
     return rc < 0 ? tree_call_fail(call, rc, &msg) : rc;
 }
 
-/* Many commands connect to all nodes, and the usual limit is 1,024. */
-static void raise_descriptor_limit(void)
-{
-    const rlim_t wanted = (rlim_t)4 * PLACEMENT_NODES_MAX;
-    struct rlimit limit;
-
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < wanted) {
-        limit.rlim_cur = MIN(wanted, limit.rlim_max);
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
-    }
-}
-
 int main(int argc, char **argv)
 {
     static const struct tree_group *const groups[] = { COMMAND_LIST };
@@ -137,7 +125,7 @@ int main(int argc, char **argv)
     int rc;
 
     buf_tune_malloc();
-    raise_descriptor_limit();
+    fd_raise_limit(UINT64_C(4) * PLACEMENT_NODES_MAX); /* to call all nodes */
     log_set_level(LOG_WARN);
     rc = tree_arguments_parse(groups, argc, argv, &call, &msg);
     rc = rc == 0 ? dispatch(&call, argv) : tree_call_fail(&call, rc, &msg);

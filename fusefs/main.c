@@ -11,6 +11,7 @@
 #include "common/buf.h"
 #include "common/log.h"
 #include "common/memory/group_limit.h"
+#include "common/thread/signal_set.h"
 #include "fusefs/echo/echo_call.h"
 #include "fusefs/handover/replay.h"
 #include "fusefs/handover/upgrade_command.h"
@@ -38,14 +39,8 @@
 static void block_signals(void)
 {
     const struct sigaction ignore = { .sa_handler = SIG_IGN };
-    sigset_t set;
 
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGHUP);
-    (void)sigaddset(&set, SIGUSR2);
-    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+    (void)SIGNAL_SET_BLOCKED(SIGTERM, SIGINT, SIGHUP, SIGUSR2);
     (void)sigaction(SIGPIPE, &ignore, NULL);
     (void)sigaction(SIGXFSZ, &ignore, NULL); /* the log may reach `ulimit -f` */
     /* An inherited SIG_IGN would discard the status of children. */

@@ -6,13 +6,14 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/resource.h>
 
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/clock_pause.h"
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "common/rpc/express/express_budget.h"
+#include "common/thread/signal_set.h"
 
 #include "gateway/backend.h"
 #include "gateway/options.h"
@@ -53,13 +54,7 @@ static bool is_interrupted(void)
 
 static sigset_t handled_signals(void)
 {
-    sigset_t set;
-
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGHUP);
-    return set;
+    return SIGNAL_SET(SIGTERM, SIGINT, SIGHUP);
 }
 
 /* Call this before any thread is created, so that all inherit the mask. */
@@ -83,16 +78,6 @@ static bool sleep_unless_stopped(struct service *service, int64_t ms)
         service_reopen_log(service);
     }
     return signo != SIGTERM && signo != SIGINT;
-}
-
-static void raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
-        limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
-    }
 }
 
 /* Whether the error may only mean that the nodes are not up or have no quorum,
@@ -212,7 +197,7 @@ static int run(const struct gateway_options *options)
     log_set_level(options->log_level);
     express_budget_enable(options->express);
     block_signals();
-    raise_descriptor_limit();
+    fd_raise_limit(UINT64_MAX);
     if (clock_skip_pauses() != 0 || serve(options, &msg) != 0) {
         return fail(EXIT_START, &msg);
     }

@@ -22,6 +22,7 @@
 #include "common/rpc/express/express_budget.h"
 #include "common/rpc/grpc/rpc_accept.h"
 #include "common/rpc/grpc/rpc_self_check.h"
+#include "common/thread/signal_set.h"
 #include "common/thread/worker.h"
 #include "common/tls/identity.h"
 #include "storaged/access/connection_limit.h"
@@ -74,10 +75,7 @@ static void block_signals(sigset_t *ret_ending)
 {
     const struct sigaction ignore = { .sa_handler = SIG_IGN };
 
-    (void)sigemptyset(ret_ending);
-    (void)sigaddset(ret_ending, SIGTERM);
-    (void)sigaddset(ret_ending, SIGINT);
-    (void)pthread_sigmask(SIG_BLOCK, ret_ending, NULL);
+    *ret_ending = SIGNAL_SET_BLOCKED(SIGTERM, SIGINT);
     (void)sigaction(SIGPIPE, &ignore, NULL);
 }
 

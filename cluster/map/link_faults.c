@@ -1,10 +1,10 @@
 #include "cluster/map/link_faults.h"
 
 #include <assert.h>
-#include <sys/resource.h>
 
 #include "cluster/map/topology.h"
 #include "common/clock.h"
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "common/rpc/path/path_damage.h"
 #include "common/rpc/path/path_watch.h"
@@ -45,19 +45,6 @@ static void mark_contacts(const struct cluster_map *map,
     topology_mark_partners(map, self, ret_is_contact);
 }
 
-/* The usual soft limit of 1,024 is too low for a program that calls all nodes.
- */
-static void raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 &&
-        limit.rlim_cur < limit.rlim_max) {
-        limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
-    }
-}
-
 void link_faults_watch(struct rpc_client *rpc,
                        struct cluster_map *map,
                        uint32_t self)
@@ -71,7 +58,7 @@ void link_faults_watch(struct rpc_client *rpc,
 
     assert(map->n_nodes <= PLACEMENT_NODES_MAX);
     if (is_large) {
-        raise_descriptor_limit();
+        fd_raise_limit(UINT64_MAX); /* it may call all nodes */
         mark_contacts(map, self, is_contact);
         nodes.others = (struct path_directory){ find_address, release_map,
                                                 cluster_map_ref(map) };

@@ -17,6 +17,7 @@
 #include "common/config.h"
 #include "common/encoding.h"
 #include "common/log.h"
+#include "common/thread/signal_set.h"
 #include "common/thread/worker.h"
 #include "ctl/dashboard/events.h"
 #include "ctl/dashboard/view.h"
@@ -239,14 +240,10 @@ int dashboard_run(const struct dashboard_options *options,
                      .n_seeds = options->n_seeds,
                      .identity = options->identity },
     };
-    sigset_t signals;
+    const sigset_t signals = SIGNAL_SET_BLOCKED(SIGINT, SIGTERM);
     int signal_number;
     int rc;
 
-    (void)sigemptyset(&signals);
-    (void)sigaddset(&signals, SIGINT);
-    (void)sigaddset(&signals, SIGTERM);
-    (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
     (void)signal(SIGPIPE, SIG_IGN);
     rc = start(&dashboard, msg);
     if (rc == 0) {

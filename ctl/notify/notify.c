@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/memory/arena.h"
+#include "common/thread/signal_set.h"
 #include "ctl/notify/notice_sender.h"
 #include "ctl/notify/notify_shell.h"
 
@@ -152,12 +153,8 @@ void notify_watch(const struct notify_options *options, FILE *file)
                                     .delay_ms =
                                         options->delay_s * INT64_C(1000) };
     struct watch watch;
-    sigset_t signals;
+    const sigset_t signals = SIGNAL_SET_BLOCKED(SIGINT, SIGTERM);
 
-    (void)sigemptyset(&signals);
-    (void)sigaddset(&signals, SIGINT);
-    (void)sigaddset(&signals, SIGTERM);
-    (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
     watch_init(&watch, options);
     notice_sender_init(&sender, clock_mono_ms());
     (void)fputs("watching the cluster\n", stderr);

@@ -13,6 +13,7 @@
 
 #include "common/log.h"
 #include "common/text/path.h"
+#include "common/thread/signal_set.h"
 #include "fusefs/mount/mount_survey.h"
 #include "fusefs/process/siblings.h"
 #include "fusefs/system/mount_query.h"
@@ -295,12 +296,8 @@ int mount_share_decide(struct mount *mount, struct errmsg *msg)
 static bool await_end(struct mountpoint_line *own)
 {
     struct pollfd polled[2] = { { .events = POLLIN }, { .events = POLLPRI } };
-    sigset_t set;
+    const sigset_t set = SIGNAL_SET(SIGINT, SIGTERM, SIGHUP);
 
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGHUP);
     polled[0].fd = signalfd(-1, &set, SFD_CLOEXEC);
     polled[1].fd = open(MOUNTPOINT_TABLE, O_RDONLY | O_CLOEXEC);
     while (polled[0].revents == 0 && mountpoint_update(own) != -ENOENT) {

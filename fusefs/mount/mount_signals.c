@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
+#include "common/thread/signal_set.h"
 #include "fusefs/mount/mount_impl.h"
 #include "fusefs/ops/sync_gate.h"
 #include "fusefs/ops/writebacks.h"
@@ -112,14 +113,8 @@ static void end_loop(struct mount *mount)
     }
 }
 
-static void exit_signals(sigset_t *ret_set)
-{
-    (void)sigemptyset(ret_set);
-    (void)sigaddset(ret_set, SIGTERM);
-    (void)sigaddset(ret_set, SIGINT);
-    (void)sigaddset(ret_set, SIGHUP);
-    (void)sigaddset(ret_set, SIGUSR2); /* from ourselves: the loop has ended */
-}
+/* This process sends itself SIGUSR2 when the loop has ended. */
+#define EXIT_SIGNALS SIGTERM, SIGINT, SIGHUP, SIGUSR2
 
 static bool is_recovering(struct mount *mount)
 {
@@ -162,10 +157,9 @@ static void end_unless_attached(struct mount *mount)
 static void *wait_for_signals(void *context)
 {
     struct mount *mount = context;
-    sigset_t set;
+    const sigset_t set = SIGNAL_SET(EXIT_SIGNALS);
     int signal = 0;
 
-    exit_signals(&set);
     if (sigwait(&set, &signal) != 0 || signal == SIGUSR2) {
         return NULL;
     }
@@ -193,10 +187,8 @@ static void *wait_for_signals(void *context)
 int mount_signals_start(struct mount *mount)
 {
     struct sigaction action = { .sa_handler = do_nothing };
-    sigset_t set;
 
-    exit_signals(&set);
-    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+    (void)SIGNAL_SET_BLOCKED(EXIT_SIGNALS);
     (void)sigemptyset(&action.sa_mask);
     (void)sigaction(SIGUSR1, &action, NULL);
     (void)sigaction(SIGUSR2, &action, NULL);

@@ -18,6 +18,7 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "common/log_file.h"
+#include "common/thread/signal_set.h"
 #include "fusefs/process/syslog_forwarder.h"
 #include "fusefs/system/mountpoint.h"
 
@@ -31,12 +32,8 @@ static void forward_signals(int report_fd, pid_t child)
     struct signalfd_siginfo info;
     struct pollfd polled[2] = { { .fd = report_fd, .events = POLLIN },
                                 { .events = POLLIN } };
-    sigset_t set;
+    const sigset_t set = SIGNAL_SET(SIGINT, SIGTERM, SIGHUP);
 
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGHUP);
     polled[1].fd = signalfd(-1, &set, SFD_CLOEXEC); /* -1 is never ready */
     while (poll(polled, 2, -1) >= 0 && polled[0].revents == 0) {
         if (read(polled[1].fd, &info, sizeof info) > 0) {

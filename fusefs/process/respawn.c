@@ -17,6 +17,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
+#include "common/thread/signal_set.h"
 #include "fusefs/ops/companion.h"
 #include "fusefs/process/guard.h"
 #include "fusefs/system/fuseblk.h"
@@ -153,18 +154,10 @@ static int await_signal(int64_t timeout_ms, bool also_child)
 {
     const struct timespec timeout = { timeout_ms / 1000,
                                       timeout_ms % 1000 * 1000000 };
-    sigset_t set;
-    int signal;
+    const sigset_t set = SIGNAL_SET_BLOCKED(SIGINT, SIGTERM, SIGHUP,
+                                            also_child ? SIGCHLD : SIGHUP);
+    int signal = sigtimedwait(&set, NULL, &timeout);
 
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGHUP);
-    if (also_child) {
-        (void)sigaddset(&set, SIGCHLD);
-    }
-    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
-    signal = sigtimedwait(&set, NULL, &timeout);
     return signal != SIGCHLD ? signal : 0;
 }
 

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "common/thread/signal_set.h"
 #include "fusefs/ops/caller.h"
 
 #define STATE_PATH "/sys/power/state"
@@ -45,7 +46,7 @@ static int take_lease(int fd)
 
 static int begin_with_lease(struct sleep_gate *gate)
 {
-    sigset_t set;
+    const sigset_t set = SIGNAL_SET(SIGURG);
     int rc;
 
     gate->leased_fd = open(STATE_PATH, O_RDONLY | O_CLOEXEC);
@@ -55,8 +56,6 @@ static int begin_with_lease(struct sleep_gate *gate)
     } else if (rc != 0) {
         return rc;
     }
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGURG);
     gate->event_fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     return gate->event_fd >= 0 ? 0 : -errno;
 }

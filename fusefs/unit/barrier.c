@@ -32,6 +32,7 @@
 #include "common/log.h"
 #include "common/text/path.h"
 #include "common/thread/process.h"
+#include "common/thread/signal_set.h"
 #include "fusefs/process/daemon.h"
 #include "fusefs/process/siblings.h"
 #include "fusefs/process/syslog_forwarder.h"
@@ -348,12 +349,8 @@ static void log_under_mount_unit(const char *mountpoint)
 
 static int open_signals(void)
 {
-    sigset_t set;
+    const sigset_t set = SIGNAL_SET_BLOCKED(SIGINT, SIGTERM);
 
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGTERM);
-    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
     return signalfd(-1, &set, SFD_CLOEXEC);
 }
 

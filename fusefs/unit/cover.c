@@ -12,6 +12,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/signal_set.h"
 #include "common/thread/spawn.h"
 #include "fusefs/process/daemon.h"
 #include "fusefs/system/manager.h"
@@ -186,12 +187,7 @@ static int prepare(struct cover *cover)
     char *defaults;
     int rc;
 
-    (void)sigemptyset(&cover->signals);
-    (void)sigaddset(&cover->signals, SIGINT);
-    (void)sigaddset(&cover->signals, SIGTERM);
-    (void)sigaddset(&cover->signals, SIGHUP);
-    (void)sigaddset(&cover->signals, SIGCHLD);
-    (void)pthread_sigmask(SIG_BLOCK, &cover->signals, NULL);
+    cover->signals = SIGNAL_SET_BLOCKED(SIGINT, SIGTERM, SIGHUP, SIGCHLD);
     if (asprintf(&defaults, "retry=infinity,%s", others != NULL ? others : "") <
         0) {
         return -ENOMEM;

@@ -5,11 +5,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "cluster/snapshot/snapshot_client.h"
+#include "common/fd_io.h"
 #include "common/terminal/path_print.h"
 #include "storaged/extract/extract_keys.h"
 #include "storaged/extract/tree_copy.h"
@@ -285,17 +285,6 @@ static int copy_tree(struct extract *extract)
     return rc;
 }
 
-/* The copy holds one descriptor per directory level. */
-static void raise_file_limit(void)
-{
-    struct rlimit limit;
-
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
-        limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
-    }
-}
-
 static int run(struct extract *extract)
 {
     int rc = lock_sources(extract);
@@ -425,7 +414,7 @@ enum extract_result extract_run(const struct extract_options *options,
     extract->msg = msg;
     extract->copy.to = -1;
     progress_init(&extract->progress, progress);
-    raise_file_limit();
+    fd_raise_limit(UINT64_MAX); /* the copy has one for each directory level */
     rc = run(extract);
     if (rc == 0) {
         print_summary(extract);
