@@ -2,18 +2,17 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #include "cluster/map/cluster_reuse.h"
+#include "common/random.h"
 
 uint64_t client_choose_id(const struct cluster_map *map, bool is_confined)
 {
     uint64_t id = 0;
 
     while (id == 0) {
-        (void)TEMP_FAILURE_RETRY(getrandom(&id, sizeof id, 0));
-        id &= ~CLUSTER_CONFINED_BITS;
+        id = random_id() & ~CLUSTER_CONFINED_BITS;
     }
     return id |
            (is_confined ? CLUSTER_CONFINED_BITS : cluster_reuse_id_prefix(map));

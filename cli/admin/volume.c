@@ -10,6 +10,7 @@
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
+#include "common/random.h"
 #include "common/text/path.h"
 #include "proto/wire.h"
 
@@ -85,7 +86,7 @@ int volume_register(const struct tree_call *call,
                     void *context,
                     struct errmsg *msg)
 {
-    struct role client = { .id = snapshot_new_id() | CLUSTER_CONFINED_BITS };
+    struct role client = { .id = random_id() | CLUSTER_CONFINED_BITS };
     Gabion__Confines confines;
     int rc;
 

@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/random.h"
 #include "common/thread/lock_guard.h"
 
 #include "client/ledger/journal_impl.h"
@@ -471,10 +471,7 @@ int ledger_begin_journal(struct ledger *ledger,
     int rc;
 
     assert(journal != NULL && journal->spool == NULL);
-    if (getrandom(&about->id, sizeof about->id, 0) != sizeof about->id) {
-        return -errno;
-    }
-    about->id |= 1;
+    about->id = random_id() | 1;
     rc = journal_dir_create(folder, about, &dir);
     rc = rc != 0 ? rc : journal_adopt(journal, &dir);
     if (rc != 0) {

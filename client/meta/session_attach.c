@@ -2,12 +2,12 @@
  * demand, and replaces it once a shard has expired it. */
 #include <assert.h>
 #include <errno.h>
-#include <sys/random.h>
 
 #include "cluster/meta/session_number.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/random.h"
 
 #include "client/meta/session_impl.h"
 
@@ -44,10 +44,7 @@ static int submit_open(struct session *session,
     body.feature_level = FEATURE_LEVEL_MAX;
     body.takes_shares = session->config.attached != NULL;
     body.may_be_dormant = session->config.may_be_dormant;
-    if (number == 0 &&
-        getrandom(&body.nonce, sizeof body.nonce, 0) != sizeof body.nonce) {
-        body.nonce = 0;
-    }
+    body.nonce = number == 0 ? random_id() : 0;
     op.session = number;
     op.sequence = 1;
     rc = session_send_numbered(session->config.meta, index, &op, deadline_ms,

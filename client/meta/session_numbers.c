@@ -1,9 +1,9 @@
 /* Allocation of inode numbers and object ids. */
 #include <errno.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #include "cluster/meta/ino.h"
+#include "common/random.h"
 
 #include "client/meta/session_impl.h"
 
@@ -139,12 +139,8 @@ int session_new_ino(struct session *session, unsigned slot, uint64_t *ret_ino)
  * random value, because a repeated object id repeats an AES-CTR key stream. */
 static uint64_t first_serial(uint64_t number)
 {
-    uint64_t random = 0;
+    uint64_t random = number >= SESSION_AFTER_RESTORE ? random_id() : 0;
 
-    if (number >= SESSION_AFTER_RESTORE) {
-        /* Does not fail for so few bytes once the kernel has entropy. */
-        (void)TEMP_FAILURE_RETRY(getrandom(&random, sizeof random, 0));
-    }
     /* The upper half of the range is left for counting. */
     return random >> (OBJECT_SHARD_BITS + 1);
 }

@@ -9,6 +9,7 @@
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/random.h"
 #include "common/rpc/rpc_distance.h"
 #include "proto/stubs.pb-c.h"
 
@@ -102,7 +103,7 @@ static int flush(struct cluster_pause *pause,
 
 static int find_leaders(struct cluster_pause *pause, struct errmsg *msg)
 {
-    pause->id = snapshot_new_id();
+    pause->id = random_id();
     call_all(pause, 0, LEADER_MS);
     return shard_calls_check(pause->calls, -ESTALE, msg);
 }

@@ -3,13 +3,13 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "cluster/calls/routes.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/random.h"
 
 #define LEADER_MS 8000
 
@@ -144,15 +144,6 @@ const Gabion__Snapshot *snapshot_list_find(
     return NULL;
 }
 
-uint64_t snapshot_new_id(void)
-{
-    uint64_t id = 0;
-
-    while (getrandom(&id, sizeof id, 0) != sizeof id || id == 0) {
-    }
-    return id;
-}
-
 /* A change may take long, so an empty page identifies the leader first. */
 static int send_change(const struct snapshot_client *client,
                        Gabion__ChangeSnapshotRequest *request,
@@ -198,7 +189,7 @@ int snapshot_client_change(const struct snapshot_client *client,
         return -EOPNOTSUPP;
     }
     if (request->action == GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE) {
-        request->id = snapshot_new_id();
+        request->id = random_id();
     }
     rc = send_change(client, request, &reply, msg);
     if (rc != 0) {

@@ -2,7 +2,8 @@
 
 #include <errno.h>
 #include <string.h>
-#include <sys/random.h>
+
+#include "common/random.h"
 
 /* Of what is cut from the end of a run of bytes. */
 #define PART_POSITION_MAX (INLINE_POSITION_MAX + (UINT64_C(1) << 32))
@@ -82,9 +83,7 @@ int inline_encrypt(struct key_ring *ring,
     if (rc != 0) {
         return rc;
     }
-    if (getrandom(&place, sizeof place, 0) != sizeof place) {
-        return -EIO;
-    }
+    random_fill(&place, sizeof place);
     place.stream = make_stream(version, place.stream);
     place.position %= INLINE_POSITION_MAX;
     *ret_place = place;

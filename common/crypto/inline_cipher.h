@@ -30,7 +30,7 @@ uint32_t inline_key_version(uint64_t stream);
 bool inline_position_is_valid(const struct inline_position *place);
 
 /* Encrypt data of a file in `realm` with the newest key, at a fresh stream and
- * position. Errors: -ENOKEY; -EIO no random numbers are available; -ENOMEM */
+ * position. Errors: -ENOKEY; -ENOMEM */
 MUST_CHECK int inline_encrypt(struct key_ring *ring,
                               uint32_t realm,
                               const uint8_t *from,

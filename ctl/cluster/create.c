@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -14,6 +13,7 @@
 #include "cluster/map/cluster_map.h"
 #include "common/crypto/key_file.h"
 #include "common/object/policy.h"
+#include "common/random.h"
 #include "common/tls/authority.h"
 #include "ctl/node/join.h"
 #include "ctl/node/node.h"
@@ -128,7 +128,7 @@ int create_conf(const char *path,
 {
     char policy[POLICY_TEXT_SIZE];
     struct policy_choice choice;
-    uint64_t id = 0;
+    uint64_t id = random_id();
     FILE *file;
     int rc = choose_policy(plan, &choice, msg);
 
@@ -136,9 +136,6 @@ int create_conf(const char *path,
         return rc;
     }
     policy_print_full(choice.policy, policy);
-    while (id == 0) {
-        (void)TEMP_FAILURE_RETRY(getrandom(&id, sizeof id, 0));
-    }
     file = fopen(path, "wxe");
     if (file != NULL) {
         (void)fprintf(file, "[cluster]\nid = %016" PRIx64 "\npolicy = %s\n", id,

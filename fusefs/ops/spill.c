@@ -6,10 +6,10 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/param.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #include "common/crypto/cipher.h"
+#include "common/random.h"
 #include "common/thread/lock_guard.h"
 
 #include "client/ledger/handover_marks.h"
@@ -35,12 +35,7 @@ int spill_new(spill_opener *open_file, void *context, struct spill **ret_spill)
     if (spill == NULL) {
         return -ENOMEM;
     }
-    if (getrandom(&spill->key, sizeof spill->key, 0) < 0) {
-        int rc = -errno;
-
-        free(spill);
-        return rc;
-    }
+    random_fill(&spill->key, sizeof spill->key);
     spill->open_file = open_file;
     spill->context = context;
     (void)pthread_mutex_init(&spill->lock, NULL);

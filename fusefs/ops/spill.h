@@ -14,7 +14,7 @@ struct spill;
  * negative errno. */
 typedef int spill_opener(void *context);
 
-/* `context` is borrowed. Errors: -ENOMEM; those of getrandom(2) */
+/* `context` is borrowed. Errors: -ENOMEM */
 MUST_CHECK int spill_new(spill_opener *open_file,
                          void *context,
                          struct spill **ret_spill);

@@ -2,11 +2,11 @@
 
 #include <errno.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "cluster/meta/ino.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "common/random.h"
 
 #include "gateway/access/access.h"
 #include "gateway/auth/users.h"
@@ -184,13 +184,9 @@ enum s3_error upload_create(struct s3_request *request,
                             const struct put *put,
                             struct upload_id *ret_id)
 {
-    uint64_t random;
     int rc = -ENOENT;
 
-    if (getrandom(&random, sizeof random, 0) < 0) {
-        return s3_fail_errno(request, -errno);
-    }
-    *ret_id = upload_id_new(request->time_ns, random);
+    *ret_id = upload_id_new(request->time_ns, random_id());
 
     /* Either directory on the way may be removed for being empty. */
     for (unsigned i = 0; rc == -ENOENT && i < STORE_ATTEMPTS_MAX; i++) {

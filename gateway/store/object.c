@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/random.h>
 
 #include "common/clock.h"
 #include "common/encoding.h"
 #include "common/mix64.h"
+#include "common/random.h"
 
 #include "client/annotation/history_name.h"
 #include "client/annotation/record.h"
@@ -78,9 +78,7 @@ uint64_t object_new_version(uint64_t highest)
     uint64_t now_ns = (uint64_t)clock_real_ns();
     uint32_t random;
 
-    if (getrandom(&random, sizeof random, 0) != sizeof random) {
-        random = (uint32_t)clock_mono_ms();
-    }
+    random_fill(&random, sizeof random);
     return MAX(highest + 1, now_ns) + random % VERSION_JITTER;
 }
 

@@ -2,11 +2,11 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/random.h>
 
 #include "cluster/calls/hold_client.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/random.h"
 #include "common/thread/worker.h"
 #include "storaged/backup/legacy_hold.h"
 
@@ -46,10 +46,7 @@ static int open_hold(struct backup_hold *hold, struct errmsg *msg)
 {
     int rc;
 
-    if (getrandom(&hold->id, sizeof hold->id, 0) != sizeof hold->id) {
-        return -EIO;
-    }
-    hold->id |= 1; /* never 0 */
+    hold->id = random_id();
     rc = change(hold, GABION__HOLD_ACTION__HOLD_OPEN, OPEN_MS, msg);
     return rc != 0 ? rc
                    : worker_start(&hold->renewer, "backup hold", renew, hold,

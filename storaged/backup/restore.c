@@ -13,6 +13,7 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/local_dir.h"
+#include "common/random.h"
 #include "storaged/backup/backup_manifest.h"
 #include "storaged/block/index_place.h"
 #include "storaged/extract/file_copy.h"
@@ -299,12 +300,7 @@ static int edit_map(struct work *work)
 
     rc = rc == -EALREADY ? 0 : rc;
     for (uint32_t i = 0; i < map->n_shard && rc == 0; i++) {
-        uint64_t id = 0;
-
-        rc = map_edit_new_id(&id);
-        if (rc == 0) {
-            rc = map_edit_reclaim(map, i, restore->node, id);
-        }
+        rc = map_edit_reclaim(map, i, restore->node, random_id());
     }
     map->version = next_version(map->version);
     return rc;
@@ -613,8 +609,9 @@ static int save_map(struct work *work)
 static int make_all(struct work *work)
 {
     uint64_t applied[SHARDS_MAX] = { 0 };
-    int rc = map_edit_new_id(&work->shards.seed);
+    int rc = 0;
 
+    work->shards.seed = random_id();
     work->shards.previous = load_record(work);
     work->shards.hold_ms = (uint64_t)work->restore->keep_ms;
     work->shards.kept_until_ns =

@@ -5,12 +5,12 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/random.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/block/block_aside.h"
 #include "storaged/block/block_state.h"
@@ -295,10 +295,8 @@ static int store_new(const struct block_store_options *options,
                  : asprintf(&store->index_path, "%s/index.db", options->dir)) <
             0) {
             store->index_path = NULL;
-        } else if (getrandom(&store->instance, sizeof store->instance, 0) !=
-                   (ssize_t)sizeof store->instance) {
-            rc = -EIO;
         } else {
+            store->instance = random_id();
             rc = open_directories(store, options);
         }
     }

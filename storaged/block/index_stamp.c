@@ -3,11 +3,11 @@
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #include "common/fd_io.h"
 #include "common/log.h"
+#include "common/random.h"
 #include "storaged/block/block_index_internal.h"
 #include "storaged/state/bad_sector.h"
 
@@ -67,10 +67,10 @@ static int compare(struct block_index *index, uint64_t run, uint64_t n_syncs)
 /* After each step the index matches the stamp, if it did before. */
 static int begin_run(struct block_index *index, int fd, uint64_t old_run)
 {
-    int rc = getrandom(&index->run, sizeof index->run, 0) == sizeof index->run
-                 ? set(index, OLD_RUN, old_run)
-                 : -EIO;
+    int rc;
 
+    index->run = random_id();
+    rc = set(index, OLD_RUN, old_run);
     if (rc == 0) {
         rc = set(index, RUN, index->run);
     }

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/random.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
@@ -15,6 +14,7 @@
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/random.h"
 #include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/block/direct_buf.h"
@@ -316,13 +316,10 @@ static int roll_locked(struct segment_set *set)
     uint64_t number = set->last_number + 1;
     char name[SEGMENT_NAME_SIZE];
     struct segment *segment;
-    uint64_t salt;
+    uint64_t salt = random_id();
     int fd;
     int rc;
 
-    if (getrandom(&salt, sizeof salt, 0) != (ssize_t)sizeof salt) {
-        return -EIO;
-    }
     segment_name(number, salt, name);
     set->is_rolling = true;
     fd = open_file_locked(set, name, O_CREAT | O_EXCL);

@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #include "cluster/calls/cluster_client.h"
@@ -16,6 +15,7 @@
 #include "common/config/text_file.h"
 #include "common/container.h"
 #include "common/log.h"
+#include "common/random.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc_address.h"
 #include "common/thread/thread_pool.h"
@@ -68,12 +68,9 @@ static int record_in_cluster(struct registrar *registrar,
     struct cluster_map *map = map_tracker_get(registrar->maps);
     struct errmsg why = { "" };
     uint32_t replier = 0;
-    uint64_t join = 0;
+    uint64_t join = random_id();
     int rc;
 
-    while (join == 0) {
-        (void)TEMP_FAILURE_RETRY(getrandom(&join, sizeof join, 0));
-    }
     rc = CALL_ADMIT_JOIN(TO_LEADER(registrar->rpc, map, .timeout_ms = CALL_MS,
                                    .should_abort = is_stopping,
                                    .context = registrar, .replier = &replier,

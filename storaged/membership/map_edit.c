@@ -3,24 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "cluster/map/failure_domain.h"
 #include "common/object/placement.h"
+#include "common/random.h"
 #include "common/rpc_address.h"
-
-int map_edit_new_id(uint64_t *ret_id)
-{
-    uint64_t id = 0;
-
-    while (id == 0) {
-        if (getrandom(&id, sizeof id, 0) != sizeof id) {
-            return -EIO;
-        }
-    }
-    *ret_id = id;
-    return 0;
-}
 
 Gabion__Node *map_edit_find_node(const Gabion__ClusterMap *map, uint32_t id)
 {
@@ -33,20 +20,17 @@ Gabion__Node *map_edit_find_node(const Gabion__ClusterMap *map, uint32_t id)
 }
 
 /* Give the node's replicas new ids. */
-static int renumber(Gabion__ClusterMap *map, uint32_t node)
+static void renumber(Gabion__ClusterMap *map, uint32_t node)
 {
-    int rc = 0;
-
     for (size_t i = 0; i < map->n_shard; i++) {
         Gabion__Shard *shard = map->shard[i];
 
-        for (size_t j = 0; j < shard->n_replica_id && rc == 0; j++) {
+        for (size_t j = 0; j < shard->n_replica_id; j++) {
             if (shard->replica[j] == node) {
-                rc = map_edit_new_id(&shard->replica_id[j]);
+                shard->replica_id[j] = random_id();
             }
         }
     }
-    return rc;
 }
 
 int map_edit_announce(Gabion__ClusterMap *map,
@@ -57,7 +41,6 @@ int map_edit_announce(Gabion__ClusterMap *map,
     Gabion__Node *found = map_edit_find_node(map, node);
     bool is_new;
     char *copy;
-    int rc = 0;
 
     if (found == NULL) {
         return -ENOENT;
@@ -82,10 +65,10 @@ int map_edit_announce(Gabion__ClusterMap *map,
         found->class_source = GABION__CLASS_SOURCE__CLASS_PENDING;
     }
     if (is_new) {
-        rc = renumber(map, node);
+        renumber(map, node);
     }
     map->version++;
-    return rc;
+    return 0;
 }
 
 int map_edit_admit_join(Gabion__ClusterMap *map,
@@ -256,7 +239,6 @@ int map_edit_reclaim(Gabion__ClusterMap *map,
 {
     Gabion__Shard *found = shard < map->n_shard ? map->shard[shard] : NULL;
     size_t place;
-    int rc = 0;
 
     if (found == NULL || id == 0 || found->n_replica_id != found->n_replica) {
         return -EINVAL;
@@ -268,13 +250,13 @@ int map_edit_reclaim(Gabion__ClusterMap *map,
     if (found->replica[place] == node && found->replica_id[place] == id) {
         return -EALREADY;
     }
-    for (size_t i = 0; i < found->n_replica && rc == 0; i++) {
-        rc = map_edit_new_id(&found->replica_id[i]);
+    for (size_t i = 0; i < found->n_replica; i++) {
+        found->replica_id[i] = random_id();
     }
     found->replica[place] = node;
     found->replica_id[place] = id;
     map->version++;
-    return rc;
+    return 0;
 }
 
 int map_edit_add_node(Gabion__ClusterMap *map,

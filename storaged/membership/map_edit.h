@@ -14,7 +14,7 @@ Gabion__Node *map_edit_find_node(const Gabion__ClusterMap *map, uint32_t id);
  * longer dead. If the directory differs from the previous one, its old content
  * is lost, and the node's replicas get new ids. Its weight and class follow the
  * new disk, unless an administrator has set them. Errors: -ENOENT no such node;
- * -EALREADY nothing would change; -ENOMEM, -EIO (no random numbers): the caller
+ * -EALREADY nothing would change; -ENOMEM the caller
  * must discard the map */
 MUST_CHECK int map_edit_announce(Gabion__ClusterMap *map,
                                  uint32_t node,
@@ -73,12 +73,9 @@ MUST_CHECK int map_edit_remove(Gabion__ClusterMap *map, uint32_t node);
 /* Record that replica `id` on `node` is the shard's only surviving replica. It
  * is entered in the shard's list, and all other replicas of the shard get new
  * ids.
- * Errors: -EINVAL no such shard, or `id` is 0; -ENOENT no such node; -EALREADY;
- *         -EIO the caller must discard the map */
+ * Errors: -EINVAL no such shard, or `id` is 0; -ENOENT no such node; -EALREADY
+ */
 MUST_CHECK int map_edit_reclaim(Gabion__ClusterMap *map,
                                 uint32_t shard,
                                 uint32_t node,
                                 uint64_t id);
-
-/* Generate a new replica id. Errors: -EIO */
-MUST_CHECK int map_edit_new_id(uint64_t *ret_id);

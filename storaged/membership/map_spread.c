@@ -8,6 +8,7 @@
 #include "cluster/map/cluster_classes.h"
 #include "cluster/map/failure_domain.h"
 #include "common/feature.h"
+#include "common/random.h"
 #include "storaged/membership/map_edit.h"
 
 /* A node and its replica counts. */
@@ -161,23 +162,21 @@ static struct holder *choose(const struct spread *spread, bool leads)
 
 /* Put a new replica on `holder` at `place`, in front of the others when that is
  * 0. */
-static int put(struct spread *spread,
-               Gabion__Shard *shard,
-               size_t place,
-               struct holder *holder)
+static void put(struct spread *spread,
+                Gabion__Shard *shard,
+                size_t place,
+                struct holder *holder)
 {
     holder->n_led += place == 0;
     holder->n_replicas++;
     shard->replica[place] = holder->node->id;
     spread->has_changed = true;
-    return map_edit_new_id(&shard->replica_id[place]);
+    shard->replica_id[place] = random_id();
 }
 
-static int replace_leaving(struct spread *spread, Gabion__Shard *shard)
+static void replace_leaving(struct spread *spread, Gabion__Shard *shard)
 {
-    int rc = 0;
-
-    for (size_t i = 0; i < shard->n_replica && rc == 0; i++) {
+    for (size_t i = 0; i < shard->n_replica; i++) {
         struct holder *old = find(spread, shard->replica[i]);
         struct holder *new;
 
@@ -189,10 +188,9 @@ static int replace_leaving(struct spread *spread, Gabion__Shard *shard)
         if (new != NULL) {
             old->n_led -= i == 0;
             old->n_replicas--;
-            rc = put(spread, shard, i, new);
+            put(spread, shard, i, new);
         }
     }
-    return rc;
 }
 
 /* How many of `n` possible replicas are useful. An even number keeps its quorum
@@ -221,7 +219,6 @@ static int append(struct spread *spread, Gabion__Shard *shard)
     size_t n = target(spread, shard);
     uint32_t *nodes = reallocarray(shard->replica, n, sizeof *nodes);
     uint64_t *ids;
-    int rc = 0;
 
     if (nodes == NULL) {
         return -ENOMEM;
@@ -232,7 +229,7 @@ static int append(struct spread *spread, Gabion__Shard *shard)
         return -ENOMEM;
     }
     shard->replica_id = ids;
-    while (shard->n_replica < n && rc == 0) {
+    while (shard->n_replica < n) {
         struct holder *new;
 
         select_shard(spread, shard);
@@ -240,11 +237,11 @@ static int append(struct spread *spread, Gabion__Shard *shard)
         if (new == NULL) {
             break; /* dead members occupy the remaining places */
         }
-        rc = put(spread, shard, shard->n_replica, new);
+        put(spread, shard, shard->n_replica, new);
         shard->n_replica++;
         shard->n_replica_id++;
     }
-    return rc;
+    return 0;
 }
 
 /* The place of the replica to move out of the fullest failure domain: that on
@@ -266,11 +263,9 @@ static size_t most_crowded(const struct spread *spread,
 
 /* Move replicas while one failure domain has at least two more than another
  * domain with a free node. */
-static int even_out(struct spread *spread, Gabion__Shard *shard)
+static void even_out(struct spread *spread, Gabion__Shard *shard)
 {
-    int rc = 0;
-
-    while (rc == 0 && shard->n_replica > 1) {
+    while (shard->n_replica > 1) {
         struct holder *old;
         struct holder *new;
         size_t place;
@@ -283,9 +278,8 @@ static int even_out(struct spread *spread, Gabion__Shard *shard)
             break;
         }
         old->n_replicas--;
-        rc = put(spread, shard, place, new);
+        put(spread, shard, place, new);
     }
-    return rc;
 }
 
 /* The best node in the zone of `old` whose host has at least two replicas fewer
@@ -310,11 +304,9 @@ static struct holder *choose_other_host(const struct spread *spread,
 
 /* Move replicas off the crowded hosts of each zone, except the preferred
  * leader. */
-static int even_out_hosts(struct spread *spread, Gabion__Shard *shard)
+static void even_out_hosts(struct spread *spread, Gabion__Shard *shard)
 {
-    int rc = 0;
-
-    for (size_t place = shard->n_replica - 1; place > 0 && rc == 0; place--) {
+    for (size_t place = shard->n_replica - 1; place > 0; place--) {
         struct holder *old = find(spread, shard->replica[place]);
         struct holder *new;
 
@@ -322,10 +314,9 @@ static int even_out_hosts(struct spread *spread, Gabion__Shard *shard)
         new = choose_other_host(spread, old);
         if (new != NULL) {
             old->n_replicas--;
-            rc = put(spread, shard, place, new);
+            put(spread, shard, place, new);
         }
     }
-    return rc;
 }
 
 /* Whether a move of the replica from `old` to `new` crowds no failure domain.
@@ -347,16 +338,16 @@ static bool is_gain(const struct holder *old, const struct holder *new)
 }
 
 /* Move the replica at `place` to a better disk, if there is a suitable one. */
-static int move_to_better(struct spread *spread,
-                          Gabion__Shard *shard,
-                          size_t place)
+static void move_to_better(struct spread *spread,
+                           Gabion__Shard *shard,
+                           size_t place)
 {
     struct holder *old = find(spread, shard->replica[place]);
     struct holder *best = NULL;
 
     if (!old->is_usable ||
         (!old->node->is_crowded && (old->is_fast || !spread->has_fast))) {
-        return 0;
+        return;
     }
     select_shard(spread, shard);
     for (size_t i = 0; i < spread->map->n_node; i++) {
@@ -368,11 +359,11 @@ static int move_to_better(struct spread *spread,
         }
     }
     if (best == NULL) {
-        return 0;
+        return;
     }
     old->n_led -= place == 0;
     old->n_replicas--;
-    return put(spread, shard, place, best);
+    put(spread, shard, place, best);
 }
 
 /* Prefer the fast member that leads the fewest shards to a slow leader. */
@@ -403,15 +394,12 @@ static void lead_from_fast(struct spread *spread, Gabion__Shard *shard)
 
 /* Every synced write waits for a majority of the replicas, so a hot tier is
  * only as fast as their disks, and a shard stops when those are full. */
-static int improve_disks(struct spread *spread, Gabion__Shard *shard)
+static void improve_disks(struct spread *spread, Gabion__Shard *shard)
 {
-    int rc = 0;
-
-    for (size_t place = shard->n_replica; place > 0 && rc == 0; place--) {
-        rc = move_to_better(spread, shard, place - 1);
+    for (size_t place = shard->n_replica; place > 0; place--) {
+        move_to_better(spread, shard, place - 1);
     }
     lead_from_fast(spread, shard);
-    return rc;
 }
 
 int map_spread(Gabion__ClusterMap *map)
@@ -426,19 +414,15 @@ int map_spread(Gabion__ClusterMap *map)
         if (shard->n_replica_id != shard->n_replica) {
             continue; /* the replica ids are unknown */
         }
-        rc = replace_leaving(&spread, shard);
-        if (rc == 0 && target(&spread, shard) > shard->n_replica) {
+        replace_leaving(&spread, shard);
+        if (target(&spread, shard) > shard->n_replica) {
             rc = append(&spread, shard);
         }
-        if (rc == 0 && by_host) {
-            rc = even_out(&spread, shard);
+        if (by_host) {
+            even_out(&spread, shard);
+            even_out_hosts(&spread, shard);
         }
-        if (rc == 0 && by_host) {
-            rc = even_out_hosts(&spread, shard);
-        }
-        if (rc == 0) {
-            rc = improve_disks(&spread, shard);
-        }
+        improve_disks(&spread, shard);
     }
     free(spread.holders);
     if (rc == 0 && !spread.has_changed) {
@@ -543,7 +527,7 @@ static int add_shard(struct spread *spread)
         if (holder == NULL) {
             return -ENOSPC;
         }
-        rc = put(spread, shard, i, holder);
+        put(spread, shard, i, holder);
         shard->initial_replica[i] = shard->replica[i];
         shard->initial_replica_id[i] = shard->replica_id[i];
         shard->n_replica = shard->n_replica_id = i + 1;
@@ -566,10 +550,10 @@ int map_spread_add_shard(Gabion__ClusterMap *map)
 
 /* Move the shard's replica on the busiest other node of the host of `new`, if
  * that node has more than `part` replicas. The preferred leader stays. */
-static int relieve_host(struct spread *spread,
-                        Gabion__Shard *shard,
-                        struct holder *new,
-                        uint32_t part)
+static void relieve_host(struct spread *spread,
+                         Gabion__Shard *shard,
+                         struct holder *new,
+                         uint32_t part)
 {
     struct holder *old = NULL;
     size_t place = 0;
@@ -586,10 +570,10 @@ static int relieve_host(struct spread *spread,
         }
     }
     if (old == NULL) {
-        return 0;
+        return;
     }
     old->n_replicas--;
-    return put(spread, shard, place, new);
+    put(spread, shard, place, new);
 }
 
 /* The replicas for each usable node on the host of `holder`, rounded down. */
@@ -620,9 +604,8 @@ int map_spread_within_host(Gabion__ClusterMap *map, uint32_t node)
         struct holder *new = find(&spread, node);
         uint32_t part = even_part(&spread, new);
 
-        for (size_t i = 0;
-             i < map->n_shard && rc == 0 && new->n_replicas < part; i++) {
-            rc = relieve_host(&spread, map->shard[i], new, part);
+        for (size_t i = 0; i < map->n_shard && new->n_replicas < part; i++) {
+            relieve_host(&spread, map->shard[i], new, part);
         }
     }
     free(spread.holders);

@@ -15,7 +15,7 @@
  * it has a data directory and is neither dead nor draining. A replica without a
  * destination stays, because its node may return. New replicas get new ids.
  * Increments the map's version.
- * Errors: -EALREADY nothing would change; -ENOMEM, -EIO the caller must discard
+ * Errors: -EALREADY nothing would change; -ENOMEM the caller must discard
  *         the map */
 MUST_CHECK int map_spread(Gabion__ClusterMap *map);
 
@@ -26,12 +26,12 @@ MUST_CHECK int map_spread_trim(Gabion__ClusterMap *map, bool allows_pair);
 
 /* Append a shard without slots, with as many replicas as shard 0 has if there
  * are enough eligible nodes. Leaves the map's version alone. Errors: -ENOSPC no
- * node is eligible; -ENOMEM, -EIO. The caller must discard the map after any of
+ * node is eligible; -ENOMEM. The caller must discard the map after any of
  * them. */
 MUST_CHECK int map_spread_add_shard(Gabion__ClusterMap *map);
 
 /* Give a node that has just got its first data directory an even part of the
  * replicas on its host, which the first of a host's nodes to start gets all of.
  * Does nothing in a cluster on one host, and leaves the map's version alone.
- * Errors: -ENOMEM, -EIO the caller must discard the map */
+ * Errors: -ENOMEM the caller must discard the map */
 MUST_CHECK int map_spread_within_host(Gabion__ClusterMap *map, uint32_t node);

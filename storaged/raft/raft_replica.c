@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/random.h>
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/random.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/raft/raft_node_internal.h"
 #include "storaged/sql/page_scrub.h"
@@ -243,14 +243,11 @@ void replica_deliver(struct node_replica *replica)
 
 /* -------------------------------------------------------------- life cycle */
 
-static unsigned make_seed(const struct node_replica *replica)
+static unsigned make_seed(void)
 {
     unsigned seed;
 
-    if (getrandom(&seed, sizeof seed, 0) != sizeof seed) {
-        seed = (unsigned)replica->start_id ^ replica->group ^
-               replica->node->config.node << 16;
-    }
+    random_fill(&seed, sizeof seed);
     return seed;
 }
 
@@ -263,7 +260,7 @@ int replica_begin(struct node_replica *replica,
     const struct raft_group_config config = {
         .group = replica->group,
         .node = node->config.node,
-        .seed = make_seed(replica),
+        .seed = make_seed(),
         .round_trip_ms = node->config.round_trip_ms,
         .election_ms = node->config.election_ms,
         /* Rounded up to the grid, this gives the node's heartbeat interval. */

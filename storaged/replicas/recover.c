@@ -10,6 +10,7 @@
 
 #include "cluster/map/id_list.h"
 #include "common/fd_io.h"
+#include "common/random.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_restore.h"
@@ -121,11 +122,8 @@ static int make_leap(const struct recover *recover,
     Gabion__Op op = GABION__OP__INIT;
     Gabion__Op *ops = &op;
     Gabion__Batch batch = GABION__BATCH__INIT;
-    int rc = map_edit_new_id(&leap.seed);
 
-    if (rc != 0) {
-        return rc;
-    }
+    leap.seed = random_id();
     leap.by = recover->is_lossless ? META_LEAP_SHORT
                                    : LEAP_GAP + leap.seed % LEAP_RANDOM;
     op.body_case = GABION__OP__BODY_LEAP;
@@ -171,12 +169,9 @@ static int force(const struct recover *recover,
                  const struct raft_saved *saved)
 {
     struct log_entry entries[2] = { { .data = NULL } };
-    uint64_t id = 0;
-    int rc = map_edit_new_id(&id);
+    uint64_t id = random_id();
+    int rc = make_change(recover, saved, id, &entries[0]);
 
-    if (rc == 0) {
-        rc = make_change(recover, saved, id, &entries[0]);
-    }
     if (rc == 0) {
         rc = make_leap(recover, &entries[0], &entries[1]);
     }

@@ -20,12 +20,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/fd_io.h"
+#include "common/random.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/state/bad_sector.h"
 #include "storaged/state/data_dir.h"
@@ -266,18 +266,6 @@ static int take_lock(struct superblock *superblock,
     return rc;
 }
 
-/* Errors: -EIO no randomness */
-static int random_incarnation(uint64_t *ret_incarnation)
-{
-    do {
-        if (getrandom(ret_incarnation, sizeof *ret_incarnation, 0) !=
-            sizeof *ret_incarnation) {
-            return -EIO;
-        }
-    } while (*ret_incarnation == 0);
-    return 0;
-}
-
 static int write_locked(struct superblock *superblock,
                         const struct content *content)
 {
@@ -294,10 +282,8 @@ int superblock_renew(struct superblock *superblock)
 
     LOCK_GUARD(&superblock->mutex);
     content = superblock->content;
-    rc = random_incarnation(&content.incarnation);
-    if (rc == 0) {
-        rc = write_locked(superblock, &content);
-    }
+    content.incarnation = random_id();
+    rc = write_locked(superblock, &content);
     if (rc == 0) {
         superblock->content.incarnation = content.incarnation;
     }
@@ -356,7 +342,7 @@ static int create(struct superblock *superblock,
                   struct errmsg *msg)
 {
     struct content *content = &superblock->content;
-    int rc = 0;
+    int rc;
 
     *content = (struct content){ .format = SUPERBLOCK_FORMAT_BASE,
                                  .cluster = identity->cluster,
@@ -365,11 +351,9 @@ static int create(struct superblock *superblock,
                                  .started_ns = (uint64_t)identity->started_ns };
     if (content->incarnation == 0) {
         content->started_ns = (uint64_t)clock_real_ns();
-        rc = random_incarnation(&content->incarnation);
+        content->incarnation = random_id();
     }
-    if (rc == 0) {
-        rc = write_locked(superblock, content);
-    }
+    rc = write_locked(superblock, content);
     if (rc != 0) {
         errmsg_set(msg, "%s/%s: cannot be written: %s", path, NAME,
                    err_text(rc));

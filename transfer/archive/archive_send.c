@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/checksum.h"
+#include "common/random.h"
 #include "common/terminal/path_print.h"
 
 #include "client/api/fs_whole.h"
@@ -432,7 +433,7 @@ static int add_backup(struct sender *sender, struct backup *base)
     struct manifest *manifest = &backup.manifest;
     int rc = archive_abandon(archive, sender->msg);
 
-    manifest->id = (struct backup_id){ 1, (uint32_t)snapshot_new_id() };
+    manifest->id = (struct backup_id){ 1, (uint32_t)random_id() };
     if (archive->n_backups > 0) {
         manifest->id.number += last_backup(sender)->manifest.id.number;
     }

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "cluster/snapshot/snapshot_client.h"
+#include "common/random.h"
 
 #include "transfer/archive/part_job.h"
 
@@ -100,7 +101,7 @@ int part_writer_new(const struct archive *archive,
     *writer =
         (struct part_writer){ .archive = archive,
                               .part_size = part_size,
-                              .run = (uint32_t)snapshot_new_id(),
+                              .run = (uint32_t)random_id(),
                               .job = { .run = store_part, .context = writer },
                               .backup = backup };
     backup->has_all_parts = false;

@@ -5,6 +5,7 @@
 
 #include "common/clock.h"
 #include "common/mix64.h"
+#include "common/random.h"
 
 #define HOLD_S   45u
 #define KEEP_S   (7u * 86400u)
@@ -67,8 +68,7 @@ int read_hold_add(struct read_hold *hold, uint64_t number)
     int rc;
 
     if (reader.id == 0) {
-        reader.id =
-            hold->path != NULL ? id_of_path(hold->path) : snapshot_new_id();
+        reader.id = hold->path != NULL ? id_of_path(hold->path) : random_id();
     }
     rc = set_reader(hold, reader, number, &why);
     if (rc == 0 && hold->id == 0) {

@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/random.h"
+
 #include "client/api/fs_whole.h"
 #include "transfer/diff/diff.h"
 
@@ -84,7 +86,7 @@ int cluster_target_write(struct extraction *extraction,
 
     (void)snprintf(temporary, sizeof temporary,
                    "%.*s/" EXTRACT_TEMPORARY "%016" PRIx64,
-                   (int)path->directory_length, path->path, snapshot_new_id());
+                   (int)path->directory_length, path->path, random_id());
     config.root = path->ino;
     config.progress = NULL; /* the extraction shows it */
     rc = path->ino != 0

@@ -7,6 +7,7 @@
 
 #include "cluster/meta/temporary_name.h"
 #include "cluster/snapshot/snapshot_rules.h"
+#include "common/random.h"
 
 #include "transfer/apply/apply.h"
 #include "transfer/carry/carry_locks.h"
@@ -129,7 +130,7 @@ static int begin_comparison(const struct receiver *receiver,
     int rc;
 
     (void)snprintf(name, sizeof name, TEMPORARY_NAME "-%08" PRIx32,
-                   (uint32_t)snapshot_new_id());
+                   (uint32_t)random_id());
     rc = receive_create_snapshot(
         receiver, &CHANGE_SNAPSHOT_REQUEST(.name = name), &comparison->present);
     return rc != 0
@@ -352,7 +353,7 @@ int receive_apply_diff(const struct receiver *receiver,
     config.has_leftovers |= receiver->totals->n_leftovers > 0;
     config.is_refilled = plan == NULL && receiver->feed.plan != NULL;
     (void)snprintf(temporary, sizeof temporary,
-                   TEMPORARY_OF_RECEIVE "%016" PRIx64, snapshot_new_id());
+                   TEMPORARY_OF_RECEIVE "%016" PRIx64, random_id());
     if (rc == 0) {
         rc = receive_make_way(receiver, diff, plan);
     }

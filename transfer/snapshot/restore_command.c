@@ -7,6 +7,7 @@
 #include "cli/output/json.h"
 #include "cluster/meta/temporary_name.h"
 #include "common/file_flags.h"
+#include "common/random.h"
 #include "common/terminal/path_print.h"
 #include "common/text/size_text.h"
 
@@ -163,7 +164,7 @@ static int compare_and_apply(struct restoration *work, struct client *client)
 
     call.rpc = work->run->cluster.rpc;
     (void)snprintf(work->temporary, sizeof work->temporary,
-                   TEMPORARY_OF_RESTORE "%016" PRIx64, snapshot_new_id());
+                   TEMPORARY_OF_RESTORE "%016" PRIx64, random_id());
     if (work->before != NULL) {
         roots[DIFF_SOURCE] =
             (struct diff_root){ work->before->number, target->ino, S_IFDIR };

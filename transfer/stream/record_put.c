@@ -5,6 +5,7 @@
 
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/array.h"
+#include "common/random.h"
 #include "proto/wire.h"
 
 #include "transfer/stream/frame.h"
@@ -48,7 +49,7 @@ static void put_bytes(struct stream_frame *frame, ProtobufCBinaryData bytes)
 void record_put_header(struct stream_frame *frame,
                        const struct stream_header *header)
 {
-    const uint64_t salt[] = { snapshot_new_id(), snapshot_new_id() };
+    const uint64_t salt[] = { random_id(), random_id() };
 
     static_assert(sizeof salt == FRAME_SALT_SIZE, "as the reader expects");
     put_bytes(frame, wire_bytes(salt, sizeof salt));

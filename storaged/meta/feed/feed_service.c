@@ -4,12 +4,12 @@
 
 #include <assert.h>
 #include <sys/param.h>
-#include <sys/random.h>
 
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/random.h"
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
 #include "storaged/meta/feed/feed_read.h"
@@ -128,10 +128,7 @@ static int adjust(struct feed_service *service, const struct cluster_map *map)
             op.size_max == state->size_max && op.n_reuses <= state->n_reuses) {
             return 0;
         }
-        if (getrandom(&op.epoch, sizeof op.epoch, 0) != sizeof op.epoch) {
-            return -EAGAIN;
-        }
-        op.epoch |= 2; /* 0 and 1 are reserved */
+        op.epoch = random_id() | 2; /* 0 and 1 are reserved */
     }
     rc = shard_run_op(service->job.shard, GABION__OP__BODY_CHANGE_FEED, &op);
     return rc != 0 ? rc : read_state(service);

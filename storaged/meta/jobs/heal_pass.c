@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <sys/random.h>
 
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/random.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/jobs/heal_ops.h"
 #include "storaged/meta/jobs/healer_impl.h"
@@ -100,18 +100,6 @@ static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
     return rc != 0 ? rc : heal_ops_run_marks(healer->job.shard, &marks);
 }
 
-static int random_number(uint64_t *ret_number)
-{
-    *ret_number = 0;
-    while (*ret_number == 0) {
-        if (getrandom(ret_number, sizeof *ret_number, 0) !=
-            sizeof *ret_number) {
-            return -EIO;
-        }
-    }
-    return 0;
-}
-
 static void set_passing(struct healer *healer, bool is_passing)
 {
     LOCK_GUARD(&healer->job.lock);
@@ -187,14 +175,11 @@ static int run_pass(struct healer *healer, struct pass *pass)
  * and record their margins. */
 static int switch_layout(struct healer *healer)
 {
-    struct pass pass = { .since_ms = HEAL_VERIFY_ALL };
-    int rc = random_number(&pass.number);
+    struct pass pass = { .since_ms = HEAL_VERIFY_ALL, .number = random_id() };
+    int rc;
 
     heal_margins_reset(healer->margins);
-    if (rc == 0) {
-        rc =
-            heal_ops_set_layout(healer->job.shard, healer->layout, pass.number);
-    }
+    rc = heal_ops_set_layout(healer->job.shard, healer->layout, pass.number);
     if (rc == 0) {
         rc = run_pass(healer, &pass);
     }

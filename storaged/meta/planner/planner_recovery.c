@@ -18,6 +18,7 @@
 #include "cluster/calls/routes.h"
 #include "cluster/meta/session_number.h"
 #include "common/clock.h"
+#include "common/random.h"
 #include "storaged/membership/client_numbers.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/db/meta_restore.h"
@@ -222,10 +223,7 @@ static int skip_sessions(struct planner *planner, uint64_t highest)
 
     gabion__open_session__init(&opening);
     opening.host = host;
-    rc = map_edit_new_id(&opening.nonce);
-    if (rc != 0) {
-        return rc;
-    }
+    opening.nonce = random_id();
     op.session =
         session_number_from(meta_skip_sessions(highest, opening.nonce), 0);
     op.body_case = GABION__OP__BODY_OPEN_SESSION;

@@ -6,12 +6,12 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/random.h>
 
 #include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/random.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/service/lease_service_impl.h"
 #include "storaged/meta/session/session_dormancy.h"
@@ -100,9 +100,7 @@ void lease_flush_start(struct lease_service *service,
                              .deadline_ms = clock_mono_ms() + timeout_ms,
                              .done = done,
                              .context = context };
-    if (getrandom(&flush->next_probe, sizeof flush->next_probe, 0) < 0) {
-        flush->next_probe = (uint32_t)flush->deadline_ms;
-    }
+    random_fill(&flush->next_probe, sizeof flush->next_probe);
     rc =
         SHARD_QUERY(service->shard, meta_read_lease_holders, add_holder, flush);
     flush->rc = rc != 0 ? rc : flush->rc;

@@ -9,6 +9,7 @@
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/random.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define WAIT_MS_MAX   10000 /* the clock may step, and locks end */
@@ -97,7 +98,7 @@ static int take(struct snapshotter *snapshotter,
     int rc = 0;
 
     gabion__snapshot__init(&wanted);
-    wanted.id = snapshot_new_id();
+    wanted.id = random_id();
     wanted.directory = schedule.directory;
     wanted.path = schedule.path;
     wanted.is_scheduled = true;

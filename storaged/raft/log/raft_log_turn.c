@@ -35,10 +35,10 @@
 #include <endian.h>
 #include <errno.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/random.h"
 #include "storaged/raft/log/raft_log_internal.h"
 #include "storaged/sql/free_pages.h"
 #include "storaged/sql/page_format.h"
@@ -119,13 +119,10 @@ static bool open_redo(struct raft_log *log)
 static int put_new_salt(struct raft_log *log)
 {
     sqlite3_stmt *statement = log_statement(log, LOG_META_PUT);
-    uint64_t random;
+    uint64_t salt = random_id();
 
     assert(log->in_transaction);
-    if (getrandom(&random, sizeof random, 0) != sizeof random) {
-        return -EIO;
-    }
-    log->salt = log->redo != NULL ? random | 1 : 0;
+    log->salt = log->redo != NULL ? salt | 1 : 0;
     meta_sql_bind(statement, SQL_VALUES(LOG_FORMAT_REDO, log->salt));
     return meta_sql_run(statement);
 }

@@ -10,12 +10,12 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "cluster/map/topology.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/random.h"
 #include "common/rpc/rpc_stream.h"
 #include "common/thread/lock_guard.h"
 #include "proto/services.pb-c.h"
@@ -529,9 +529,7 @@ static uint64_t first_number(void)
 {
     uint32_t process;
 
-    if (getrandom(&process, sizeof process, 0) != (ssize_t)sizeof process) {
-        process = (uint32_t)clock_real_ns();
-    }
+    random_fill(&process, sizeof process);
     return (uint64_t)process << 32;
 }
 
