@@ -181,14 +181,6 @@ enum policy_effect bucket_policy_find(
     return effect;
 }
 
-enum policy_effect bucket_policy_evaluate(const struct bucket_policy *policy,
-                                          const struct query *query)
-{
-    const struct policy_statement *statement;
-
-    return bucket_policy_find(policy, query, &statement);
-}
-
 bool bucket_policy_may_allow(const struct bucket_policy *policy,
                              const struct user *user,
                              enum s3_operation operation)

@@ -87,12 +87,8 @@ char *bucket_policy_compact_identity(struct arena *arena,
 /* Apply the policy to a query whose operation has an action. A Deny overrides
  * any Allow. A condition on a deferred key counts in the user's favour. The
  * work for one request is bounded, and beyond that the result is POLICY_DENY.
- */
-enum policy_effect bucket_policy_evaluate(const struct bucket_policy *policy,
-                                          const struct query *query);
-
-/* Call bucket_policy_evaluate(). `*ret_statement` is the one that has the
- * effect, or NULL if none has or the work exceeds its bound. */
+ * `*ret_statement` is the one that has the effect, or NULL if none has or the
+ * work exceeds its bound. */
 enum policy_effect bucket_policy_find(
     const struct bucket_policy *policy,
     const struct query *query,

@@ -55,14 +55,6 @@ static inline bool user_has_policy(const struct user *user)
     return user != NULL && user->policies[USER_POLICY] != NULL;
 }
 
-/* Whether any policy of the user, its key or its session applies. */
-static inline bool user_is_restricted(const struct user *user)
-{
-    return user_has_policy(user) ||
-           (user != NULL && (user->policies[USER_KEY_POLICY] != NULL ||
-                             user->policies[USER_SESSION_POLICY] != NULL));
-}
-
 /* Whether a stored owner or grantee is this user, which may be NULL. */
 static inline bool user_has_id(const struct user *user, uint64_t id)
 {

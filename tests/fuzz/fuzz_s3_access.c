@@ -50,9 +50,11 @@ static bool check_evaluation(const struct bucket_policy *policy)
     enum policy_effect final, preliminary;
 
     request.user = fuzz_one_in(2) ? &ann : NULL;
-    final = bucket_policy_evaluate(policy, &query);
+    final = bucket_policy_find(policy, &query,
+                               &(const struct policy_statement *){ NULL });
     query.is_preliminary = true;
-    preliminary = bucket_policy_evaluate(policy, &query);
+    preliminary = bucket_policy_find(
+        policy, &query, &(const struct policy_statement *){ NULL });
     if (final == POLICY_ALLOW && preliminary != POLICY_ALLOW) {
         return fuzz_fail("only the final query is allowed");
     }

@@ -95,7 +95,8 @@ static enum policy_effect evaluate(const char *members)
     const struct bucket_policy *policy = parse_statement(members);
 
     ck_assert_msg(policy != NULL, "%s", msg.text);
-    return bucket_policy_evaluate(policy, &query);
+    return bucket_policy_find(policy, &query,
+                              &(const struct policy_statement *){ NULL });
 }
 
 /* ----------------------------------------------------------------- parsing */

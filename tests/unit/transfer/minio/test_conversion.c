@@ -161,7 +161,9 @@ static bool is_allowed(const char *statements,
     policy = bucket_policy_parse_stored(&arena, document_print(&arena, json, 0),
                                         bucket_name);
     ck_assert_ptr_nonnull(policy);
-    return bucket_policy_evaluate(policy, &query) == POLICY_ALLOW;
+    return bucket_policy_find(policy, &query,
+                              &(const struct policy_statement *){ NULL }) ==
+           POLICY_ALLOW;
 }
 
 static const struct user ann = { .id = 1, .name = "ann", .path = "" };
