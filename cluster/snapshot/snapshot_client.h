@@ -55,6 +55,3 @@ MUST_CHECK int snapshot_client_change(const struct snapshot_client *client,
         &CHANGE_SNAPSHOT_REQUEST(.action = GABION__SNAPSHOT_ACTION__##verb, \
                                  __VA_ARGS__),                              \
         NULL, msg)
-
-/* A random number other than 0. */
-uint64_t snapshot_new_id(void);
