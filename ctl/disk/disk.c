@@ -1,13 +1,8 @@
 /* The command line of `gabion disk`, which adds and replaces the disks of this
  * machine, which already has a node. The commands authenticate as one of its
  * nodes, or leave the work to the `gabion server` that runs them. */
-#include <errno.h>
-
 #include "cli/help_options.h"
-#include "cli/local_cluster.h"
-#include "ctl/disk/disk_add.h"
-#include "ctl/disk/disk_replace.h"
-#include "ctl/disk/disk_server.h"
+#include "ctl/disk/disk_change.h"
 #include "ctl/node/host_setup.h"
 
 static int parse_disk(struct tree_call *call,
@@ -17,36 +12,6 @@ static int parse_disk(struct tree_call *call,
     bool is_old = tree_call_is(call, "replace") && call->n_operands == 0;
 
     return is_old ? 0 : host_setup_add_disks(call, call->request, text, msg);
-}
-
-static int change_services(const struct tree_call *call, struct errmsg *msg)
-{
-    struct host_setup setup;
-    int rc;
-
-    if (tree_call_is(call, "detach")) {
-        errmsg_set(msg, "no gabion server of this user is running: start it, "
-                        "even if it then waits for the disk");
-        return -ENOENT;
-    }
-    rc = host_setup_parse(call, call->request, &setup, msg);
-    if (rc != 0) {
-        return rc;
-    }
-    return tree_call_is(call, "add") ? disk_add(call, &setup, msg)
-                                     : disk_replace(call, &setup, msg);
-}
-
-static int run(const struct tree_call *call, struct errmsg *msg)
-{
-    struct arena arena = { 0 };
-    const struct local_server *server =
-        local_cluster_find_server(tree_call_option(call, "dir"), &arena);
-    int rc = server != NULL ? disk_server_change(call, server, msg)
-                            : change_services(call, msg);
-
-    arena_close(&arena);
-    return rc;
 }
 
 /* clang-format off */
@@ -97,12 +62,12 @@ static const struct tree_command subcommands[] = {
     { "add", .required = { "the data directory on the new disk" },
       .n_optional = TREE_ANY_NUMBER,
       .options = { "metadata=", "no-start", "dir=", "space", "yes" },
-      .parse_operand = parse_disk, .run = run },
+      .parse_operand = parse_disk, .run = disk_change_run },
     { "replace", .required = { "the id or the data directory of the node" },
       .n_optional = 1, .options = { "no-start", "dir=", "rebuild", "yes" },
-      .parse_operand = parse_disk, .run = run },
+      .parse_operand = parse_disk, .run = disk_change_run },
     { "detach", .required = { "the id or the directory of the failed disk" },
-      .options = { "dir=" }, .run = run },
+      .options = { "dir=" }, .run = disk_change_run },
     { 0 },
 };
 

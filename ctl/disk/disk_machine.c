@@ -1,168 +1,178 @@
-/* Connects to the cluster as one of this machine's nodes, and gets identities
- * for the others. */
 #include "ctl/disk/disk_machine.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
-#include <stdlib.h>
+#include <sys/file.h>
 #include <unistd.h>
 
-#include "cli/node_files.h"
-#include "cluster/calls/cluster_client.h"
-#include "cluster/identity/renewal.h"
-#include "common/clock.h"
+#include "cli/local_cluster.h"
+#include "ctl/host/host_mounts.h"
+#include "ctl/server/server_files.h"
+#include "ctl/status/change_check.h"
 
-#define MAP_TIMEOUT_MS 4000
-
-/* ----------------------------------------------------------------- machine */
-
-void disk_machine_close(struct disk_machine *machine)
+static void list_disk(struct server_disks *disks,
+                      uint32_t node,
+                      const char *path)
 {
-    cluster_map_unref(machine->map);
-    rpc_client_free(machine->rpc);
-    cluster_map_unref(machine->conf);
-    node_files_list_clear(&machine->nodes);
+    disks->list[disks->n++] = (struct server_disk){ .path = path,
+                                                    .state = DISK_SUSPECT,
+                                                    .lock = -1,
+                                                    .config = disks->files,
+                                                    .node = node };
 }
 
-int disk_machine_open(struct disk_machine *machine, struct errmsg *msg)
+/* A server makes one change at a time. For units, the lock does that. */
+static int list_units(struct disk_machine *machine, struct errmsg *msg)
 {
-    const char *dir = machine->setup->dir;
-    char path[NODE_FILES_PATH_SIZE];
-    int rc = node_files_list(dir, &machine->nodes, msg);
+    struct server_disks *disks = &machine->disks;
+    const struct node_files_list *nodes = &machine->nodes;
+    int rc;
 
-    if (rc == 0 && machine->nodes.n == 0) {
+    disks->files = machine->setup.dir;
+    disks->record_lock = open(disks->files, O_RDONLY | O_CLOEXEC);
+    if (disks->record_lock >= 0 &&
+        flock(disks->record_lock, LOCK_EX | LOCK_NB) != 0 &&
+        errno == EWOULDBLOCK) {
+        errmsg_set(msg, "another 'gabion disk' is running on this machine: "
+                        "wait for it, or interrupt it and repeat it later");
+        return -EBUSY;
+    }
+    rc = node_files_list(disks->files, &machine->nodes, msg);
+    if (rc == 0 && nodes->n == 0) {
         errmsg_set(msg,
                    "%s has no storaged-ID.conf, so this machine has no node: "
                    "see 'gabion node add', or start gabion server as this user",
-                   dir);
+                   disks->files);
         rc = -ENOENT;
+    } else if (rc == 0 && nodes->n > HOST_DISKS_MAX) {
+        rc = server_files_describe(-E2BIG, disks->files, msg);
     }
-    if (rc == 0) {
-        rc = node_files_path(dir, "cluster.conf", path, msg);
-    }
-    return rc == 0 ? cluster_map_load(path, &machine->conf, msg) : rc;
-}
-
-/* Get the map as the node `id`, whose identity may be in the file `path`. */
-static int connect_as(struct disk_machine *machine,
-                      uint32_t id,
-                      const char *path,
-                      struct errmsg *msg)
-{
-    struct cluster_node *nodes = calloc(machine->conf->n_nodes, sizeof *nodes);
-    struct cluster_query query = { .nodes = nodes,
-                                   .cluster = machine->conf->id,
-                                   .deadline_ms =
-                                       clock_mono_ms() + MAP_TIMEOUT_MS };
-    int rc;
-
-    if (nodes == NULL) {
-        errmsg_set(msg, "out of memory");
-        return -ENOMEM;
-    }
-    /* Local nodes reply at once, or refuse the connection at once. */
-    for (int is_local = 1; is_local >= 0; is_local--) {
-        for (size_t i = 0; i < machine->conf->n_nodes; i++) {
-            const struct cluster_node *node = &machine->conf->nodes[i];
-
-            if ((node_files_find(&machine->nodes, node->id) != NULL) ==
-                is_local) {
-                nodes[query.n_seeds++] = *node;
-            }
-        }
-    }
-    rpc_client_free(machine->rpc);
-    cluster_map_unref(machine->map);
-    machine->rpc = NULL;
-    machine->map = NULL;
-    rc = cluster_client_new(path, &machine->rpc, msg);
-    if (rc == 0) {
-        rc = cluster_client_get_map(machine->rpc, &query, &machine->map, msg);
-    }
-    free(nodes);
-    machine->self = rc == 0 ? cluster_map_node(machine->map, id) : NULL;
-    if (rc == 0 && machine->self == NULL) {
-        errmsg_set(msg, "node %" PRIu32 " is no longer in the cluster", id);
-        rc = -ENOENT;
+    for (size_t i = 0; i < nodes->n && rc == 0; i++) {
+        list_disk(disks, nodes->confs[i].id,
+                  host_mounts_canonical(nodes->confs[i].data, &disks->arena));
     }
     return rc;
 }
 
-static bool is_unreachable(int rc)
+int disk_machine_open(struct disk_machine *machine,
+                      const struct tree_call *call,
+                      struct errmsg *msg)
 {
-    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT;
+    static const struct server_options no_options;
+    struct server_disks *disks = &machine->disks;
+    const struct local_server *server;
+    int rc;
+
+    *machine = (struct disk_machine){ .call = call, .view.disks = disks };
+    disks->options = &no_options;
+    disks->record_lock = disks->file_watch = -1;
+    server =
+        local_cluster_find_server(tree_call_option(call, "dir"), &disks->arena);
+    disks->has_units = server == NULL;
+    if (disks->has_units && tree_call_is(call, "detach")) {
+        errmsg_set(msg, "no gabion server of this user is running: start it, "
+                        "even if it then waits for the disk");
+        return -ENOENT;
+    }
+    if (disks->has_units) {
+        rc = host_setup_parse(call, call->request, &machine->setup, msg);
+        return rc == 0 ? list_units(machine, msg) : rc;
+    }
+    if (tree_call_has(call, "metadata") || tree_call_has(call, "no-start")) {
+        errmsg_set(msg, "--metadata and --no-start do not apply to the disks "
+                        "of gabion server");
+        return -EINVAL;
+    }
+    disks->files = server->dir;
+    for (size_t i = 0; i < server->n_disks; i++) {
+        list_disk(disks, server->disks[i].node, server->disks[i].path);
+    }
+    return 0;
 }
 
-/* Try the configured identity of a node, and then the renewed one on its disk.
- */
-static int connect_as_node(struct disk_machine *machine,
-                           const struct node_files_conf *conf,
-                           struct errmsg *msg)
+void disk_machine_close(struct disk_machine *machine)
 {
-    char path[NODE_FILES_PATH_SIZE];
-    int rc = node_files_identity(machine->setup->dir, conf->id, path, msg);
+    task_close(&machine->view);
+    server_disks_close(&machine->disks);
+    node_files_list_clear(&machine->nodes);
+}
 
+/* -------------------------------------------------------------- connecting */
+
+/* Get the map with the `identity` of `node`, or with the server's if that is 0.
+ */
+static int connect_as(struct disk_machine *machine,
+                      uint32_t node,
+                      const char *identity,
+                      struct errmsg *msg)
+{
+    const struct cluster_node *self;
+    int rc;
+
+    task_close(&machine->view);
+    machine->disks.identity = identity;
+    rc = task_open(&machine->view, msg);
     if (rc == 0) {
-        rc = connect_as(machine, conf->id, path, msg);
+        rc = task_fetch_map(&machine->view, msg);
     }
-    if (rc != 0 && !is_unreachable(rc) &&
-        node_files_path(conf->data, "identity.pem", path, NULL) == 0 &&
-        access(path, R_OK) == 0) {
-        rc = connect_as(machine, conf->id, path, msg);
+    if (rc != 0 || node == 0) {
+        return rc;
+    }
+    self = cluster_map_node(machine->view.call.map, node);
+    if (self == NULL) {
+        errmsg_set(msg, "node %" PRIu32 " is no longer in the cluster", node);
+        return -ENOENT;
+    }
+    rpc_address_host(self->address, machine->disks.host);
+    return 0;
+}
+
+static bool is_refused(int rc)
+{
+    return rc != 0 && rc != -EHOSTUNREACH && rc != -ETIMEDOUT;
+}
+
+/* Try the configured identity of each node, and the renewed one on its disk. */
+static int connect_as_unit(struct disk_machine *machine, struct errmsg *msg)
+{
+    struct server_disks *disks = &machine->disks;
+    int rc = -ENOENT;
+
+    for (size_t i = 0; i < machine->nodes.n && is_refused(rc); i++) {
+        const struct node_files_conf *conf = &machine->nodes.confs[i];
+        const char *renewed =
+            server_files_path(disks, conf->data, "identity.pem");
+
+        rc = connect_as(machine, conf->id,
+                        arena_printf(&disks->arena, "%s/node-%" PRIu32 ".pem",
+                                     disks->files, conf->id),
+                        msg);
+        if (is_refused(rc) && access(renewed, R_OK) == 0) {
+            rc = connect_as(machine, conf->id, renewed, msg);
+        }
     }
     return rc;
 }
 
 int disk_machine_connect(struct disk_machine *machine, struct errmsg *msg)
 {
-    int rc = -ENOENT;
+    struct task *view = &machine->view;
+    int rc = machine->disks.has_units ? connect_as_unit(machine, msg)
+                                      : connect_as(machine, 0, NULL, msg);
 
-    for (size_t i = 0; i < machine->nodes.n && rc != 0 && !is_unreachable(rc);
-         i++) {
-        rc = connect_as_node(machine, &machine->nodes.confs[i], msg);
+    if (rc == 0) {
+        rc = change_check_collect(view->call.rpc, view->call.map, &view->status,
+                                  msg);
     }
-    return rc;
-}
+    for (size_t i = 0; i < machine->disks.n && rc == 0; i++) {
+        struct server_disk *disk = &machine->disks.list[i];
 
-/* ---------------------------------------------------------------- identity */
-
-struct saving {
-    const char *dir; /* borrowed */
-    uint32_t node;
-    struct errmsg why;
-};
-
-/* renewal.keep */
-static int save_identity(void *context,
-                         const struct key_request *key,
-                         const char *certificates)
-{
-    struct saving *saving = context;
-
-    return node_files_put_identity(saving->dir, saving->node, key, certificates,
-                                   &saving->why);
-}
-
-int disk_machine_fetch_identity(const struct disk_machine *machine,
-                                uint32_t node,
-                                struct errmsg *msg)
-{
-    struct saving saving = { machine->setup->dir, node, { "" } };
-    const struct renewal renewal = { .rpc = machine->rpc,
-                                     .node = node,
-                                     .keep = save_identity,
-                                     .context = &saving };
-    int rc = renewal_request(&renewal, machine->map);
-
-    if (rc != 0 && saving.why.text[0] != '\0') {
-        *msg = saving.why;
-    } else if (rc != 0) {
-        errmsg_set(msg,
-                   "no node has issued a certificate for node %" PRIu32
-                   ": start or upgrade the node with authority.pem, usually "
-                   "node 1, and run this command again",
-                   node);
-        rc = -EHOSTUNREACH;
+        if (disk->node != 0) {
+            disk->state = status_node(&view->status, disk->node)->up
+                              ? DISK_ACTIVE
+                              : DISK_SUSPECT;
+        }
     }
     return rc;
 }

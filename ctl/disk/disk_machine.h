@@ -3,33 +3,32 @@
 #pragma once
 
 #include "cli/node_files.h"
-#include "cli/tree_command.h"
 #include "ctl/node/host_setup.h"
+#include "ctl/server/server_task_view.h"
 
-/* The caller sets the first two members, and zeroes the others. */
 struct disk_machine {
-    const struct tree_call *call;    /* borrowed */
-    const struct host_setup *setup;  /* borrowed */
-    struct node_files_list nodes;    /* owned */
-    struct cluster_map *conf;        /* counted: the local cluster.conf */
-    struct rpc_client *rpc;          /* owned: authenticates as `self` */
-    struct cluster_map *map;         /* counted: the current one */
-    const struct cluster_node *self; /* borrowed from `map` */
+    const struct tree_call *call; /* borrowed */
+    /* A disk is ACTIVE if its node was up at the last connection, and otherwise
+     * SUSPECT. */
+    struct server_disks disks;
+    struct task view; /* of the last connection */
+
+    /* Only if the nodes are units. */
+    struct host_setup setup;
+    struct node_files_list nodes; /* owned */
 };
 
-/* Read the nodes' files. Call disk_machine_close() even after an error.
- * Errors: -ENOENT this machine has no node; those of reading the files */
+/* List the disks of the running `gabion server`, or else those of the units.
+ * Call disk_machine_close() even after an error.
+ * Errors: -ENOENT this machine has no node; -EBUSY another command changes the
+ * units; -EINVAL an option does not apply; those of reading the files */
 MUST_CHECK int disk_machine_open(struct disk_machine *machine,
+                                 const struct tree_call *call,
                                  struct errmsg *msg);
 void disk_machine_close(struct disk_machine *machine);
 
-/* Connect as any node that is still in the cluster, and set `rpc`, `map` and
- * `self`. Errors: -EHOSTUNREACH, -ETIMEDOUT; -ENOENT all have been removed */
+/* Get the map and the status: with the server's identity, or as any node that
+ * is still in the cluster.
+ * Errors: -EHOSTUNREACH, -ETIMEDOUT; -ENOENT all have been removed */
 MUST_CHECK int disk_machine_connect(struct disk_machine *machine,
                                     struct errmsg *msg);
-
-/* Have the certificate authority issue an identity for a node on this host, and
- * save it. Errors: -EHOSTUNREACH none was issued; those of saving it */
-MUST_CHECK int disk_machine_fetch_identity(const struct disk_machine *machine,
-                                           uint32_t node,
-                                           struct errmsg *msg);

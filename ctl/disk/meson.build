@@ -1,8 +1,6 @@
 ctl_sources += files(
   'disk.c',
-  'disk_add.c',
   'disk_change.c',
   'disk_machine.c',
-  'disk_replace.c',
-  'disk_server.c',
+  'disk_units.c',
 )

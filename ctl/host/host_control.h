@@ -17,7 +17,6 @@ enum host_change {
 
 #define HOST_CHANGE_MASK 0xffu
 
-/* Flags, which a server of release 0.5.0 refuses. */
 #define HOST_FORCED    0x100u /* give up a disk that may have the only copies */
 #define HOST_FOR_SPACE 0x200u /* a second disk becomes no mirror */
 

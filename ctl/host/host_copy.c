@@ -528,19 +528,3 @@ bool host_copy_is_stopped(const char *from)
     }
     return is_free && has_file(from, "superblock");
 }
-
-int host_copy_disown(const char *from, struct errmsg *msg)
-{
-    char old[NODE_FILES_PATH_SIZE];
-    char new[NODE_FILES_PATH_SIZE];
-    int rc = node_files_path(from, "superblock", old, msg);
-
-    if (rc == 0) {
-        rc = node_files_path(from, "superblock.replaced", new, msg);
-    }
-    return rc == 0
-               ? fail_to(from,
-                         rename(old, new) == 0 ? fd_sync_parent(old) : -errno,
-                         msg)
-               : rc;
-}

@@ -21,10 +21,6 @@ bool host_copy_fits(const char *to, uint64_t size);
 /* Whether the directory has a node that is not running. */
 bool host_copy_is_stopped(const char *from);
 
-/* Keep a node from running on a directory whose copy it now uses. Errors: those
- * of the filesystem */
-MUST_CHECK int host_copy_disown(const char *from, struct errmsg *msg);
-
 /* Run live passes until little is left. `to` is created if it is missing.
  * Errors: -EREMOTEIO `from` cannot be read; those of the filesystem */
 MUST_CHECK int host_copy_prepare(const char *from,

@@ -1,5 +1,6 @@
 ctl_sources += files(
   'children.c',
+  'disk_steps.c',
   'key_links.c',
   'key_merge.c',
   'key_store.c',

@@ -9,7 +9,6 @@
 
 int server_address_read(struct server_disks *disks,
                         const struct server_disk *disk,
-
                         char **ret_address,
                         struct errmsg *msg)
 {
@@ -36,6 +35,11 @@ int server_address_read(struct server_disks *disks,
     disks->cluster = rc == -EEXIST ? disks->cluster : conf->id;
     cluster_map_unref(conf);
     return rc;
+}
+
+char *server_address_at(struct server_disks *disks, uint32_t port)
+{
+    return arena_printf(&disks->arena, "%s:%" PRIu32, disks->host, port);
 }
 
 static bool is_local(struct server_disks *disks, const char *address)

@@ -12,6 +12,9 @@ MUST_CHECK int server_address_read(struct server_disks *disks,
                                    char **ret_address,
                                    struct errmsg *msg);
 
+/* The address of a port on the host of the nodes, in the disks' arena. */
+char *server_address_at(struct server_disks *disks, uint32_t port);
+
 /* Make the host of `address` that of the nodes.
  * Errors: -EINVAL it is not this machine */
 MUST_CHECK int server_address_use(struct server_disks *disks,

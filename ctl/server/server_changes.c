@@ -3,15 +3,14 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "cli/fstab.h"
 #include "common/clock.h"
-#include "common/fd_io.h"
 #include "ctl/host/host_copy.h"
 #include "ctl/host/host_mounts.h"
+#include "ctl/server/disk_steps.h"
+#include "ctl/server/server_address.h"
 #include "ctl/server/server_departure.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_history.h"
@@ -19,8 +18,6 @@
 #include "ctl/server/server_serial.h"
 #include "ctl/server/server_state.h"
 #include "ctl/server/server_successor.h"
-
-#define WAIT_MS 120000
 
 /* A takeover cannot begin during a task. This is how long one may go on when a
  * failure has left at most two disks. */
@@ -65,55 +62,13 @@ static int run_task(struct server_nodes *nodes,
                         "the server on empty disks and restore a backup");
         return -ENOENT;
     }
-    task->deadline_ms = clock_mono_ms() + WAIT_MS;
+    task->deadline_ms = clock_mono_ms() + DISK_STEPS_WAIT_MS;
     return server_nodes_run_task(
         nodes, task, step, &(struct wait){ task, count_active(&nodes->disks) },
         msg);
 }
 
 /* ------------------------------------------------------------ the new disk */
-
-static int check_mounted(const struct server_disks *disks,
-                         const struct server_disk *disk,
-                         struct errmsg *msg)
-{
-    for (size_t i = 0; i < disks->n; i++) {
-        if (!server_files_is_on_root(disk->path) ||
-            (disks->list[i].state == DISK_ACTIVE &&
-             server_files_is_on_root(disks->list[i].path))) {
-            return 0;
-        }
-    }
-    errmsg_set(
-        msg,
-        "%s is on the root filesystem, unlike the other disks: mount its disk",
-        disk->path);
-    return -ENODEV;
-}
-
-/* Errors: -ENOTEMPTY, -ENODEV; those of the filesystem */
-static int check_empty(const struct server_disks *disks,
-                       const char *path,
-                       struct errmsg *msg)
-{
-    uint32_t node = 0;
-    int rc = fstab_check_mounted(path, msg);
-
-    if (rc == 0 && disks->metadata != NULL) {
-        rc = host_disks_check_apart(path, disks->metadata, msg);
-    }
-    if (rc == 0 && !server_files_is_missing(path)) {
-        rc = server_files_read_node(path, &node, msg);
-    }
-    if (rc == 0 && node != 0) {
-        errmsg_set(msg,
-                   "%s is not empty, it has node %" PRIu32
-                   ": mount the new disk there, or give its directory too",
-                   path, node);
-        rc = -ENOTEMPTY;
-    }
-    return rc;
-}
 
 /* Make the empty disk at `path` OPEN. The caller releases `*ret_disk` after an
  * error, if it is set. */
@@ -123,16 +78,12 @@ static int open_new(struct server_nodes *nodes,
                     struct errmsg *msg)
 {
     struct server_disks *disks = &nodes->disks;
-    int rc = check_empty(disks, path, msg);
+    int rc = disk_steps_find_new(disks, path, ret_disk, msg);
 
-    if (rc == 0) {
-        rc = server_disks_get(disks, path, ret_disk, msg);
-    }
     if (rc == 0) {
         /* The server may not have noticed yet that the old one is gone. */
         server_disks_release(disks, *ret_disk);
         server_nodes_sync(nodes);
-        rc = server_files_make_dir(path, msg);
     }
     if (rc == 0 && access(path, W_OK) != 0) {
         rc = server_files_describe(-errno, path, msg);
@@ -142,9 +93,6 @@ static int open_new(struct server_nodes *nodes,
     }
     if (rc == 0 && (*ret_disk)->node != 0) {
         rc = server_files_describe(-ENOTEMPTY, path, msg);
-    }
-    if (rc == 0) {
-        rc = check_mounted(disks, *ret_disk, msg);
     }
     return rc == 0 ? server_disks_check_volumes(disks, msg) : rc;
 }
@@ -158,30 +106,6 @@ static int activate(struct server_nodes *nodes,
 
     server_nodes_sync(nodes);
     return rc == 0 && disk->state != DISK_ACTIVE ? -EIO : rc;
-}
-
-static int fill(struct server_nodes *nodes,
-                struct server_disk *disk,
-                const struct server_task *plan,
-                struct errmsg *msg)
-{
-    struct server_disks *disks = &nodes->disks;
-    const char *address =
-        arena_printf(&disks->arena, "%s:%u", disks->host, plan->port);
-    int rc = host_copy_remove(server_successor_copy(disks, disk), msg);
-
-    if (rc == 0) {
-        rc = server_files_remove(
-            server_files_path(disks, disk->path, SERVER_HISTORY), msg);
-    }
-    if (rc == 0) {
-        rc = server_serial_assign(disks, disk, plan->node, msg);
-    }
-    if (rc == 0) {
-        server_state_expect(disks, disk, plan->node);
-        rc = server_disks_assign(disks, disk, plan->node, address, msg);
-    }
-    return rc == 0 ? activate(nodes, disk, msg) : rc;
 }
 
 /* ------------------------------------------------------------ the old disk */
@@ -248,21 +172,6 @@ static int take_over(struct server_nodes *nodes,
     return decided != 0 ? decided : rc;
 }
 
-/* Keep a replaced disk that still works from being taken for its node. */
-static void disown(struct server_disks *disks, const struct server_disk *old)
-{
-    const char *data = server_files_data(disks, old);
-
-    if (rename(data, server_files_path(disks, old->path, SERVER_REPLACED)) !=
-            0 ||
-        fd_sync_parent(data) != 0) {
-        (void)fprintf(
-            stderr,
-            "warning: take %s off the list of disks before the next start\n",
-            old->path);
-    }
-}
-
 /* Stop the node of `plan`, and let the other one of a pair do without it. */
 static int give_up(struct server_nodes *nodes,
                    const struct server_task *plan,
@@ -277,50 +186,7 @@ static int give_up(struct server_nodes *nodes,
     return take_over(nodes, plan, msg);
 }
 
-/* ------------------------------------------------------------- the changes */
-
-/* Each of these describes its success in `msg`. */
-
-static int add(struct server_nodes *nodes,
-               struct server_disk *new,
-               bool is_for_space,
-               struct errmsg *msg)
-{
-    struct server_task plan = { .kind = TASK_ADD };
-    int rc = run_task(nodes, &plan, msg);
-    bool mirrors = plan.is_single && !is_for_space;
-
-    if (rc == 0 && plan.is_single) {
-        rc = server_tasks_wish_mirror(&nodes->disks, mirrors, msg);
-    }
-    if (rc == 0) {
-        rc = fill(nodes, new, &plan, msg);
-    }
-    if (rc == 0) {
-        plan.kind = mirrors ? TASK_MIRROR : TASK_AWAIT;
-        rc = run_task(nodes, &plan, msg);
-    }
-    if (rc == 0 && mirrors) {
-        errmsg_set(
-            msg,
-            "%s is now node %" PRIu32 ". Both disks get a copy of all data%s, "
-            "and the server survives the loss of "
-            "either once 'gabion status' is healthy. Let mounts name its port "
-            "%u too.",
-            new->path, plan.node,
-            plan.has_snapshots ? " except what only the present snapshots keep"
-                               : "",
-            plan.port);
-    } else if (rc == 0) {
-        errmsg_set(msg,
-                   "%s is now node %" PRIu32
-                   ". 'gabion repair' waits until it has its data.",
-                   new->path, plan.node);
-    }
-    return rc;
-}
-
-/* `plan` has been checked. */
+/* `plan` has been checked. `msg` describes a success too. */
 static int detach(struct server_nodes *nodes,
                   struct server_task *plan,
                   struct errmsg *msg)
@@ -353,6 +219,15 @@ static int detach(struct server_nodes *nodes,
     return rc;
 }
 
+/* -------------------------------------------------------------- the runner */
+
+/* The context of the steps. */
+struct change {
+    struct server_nodes *nodes; /* borrowed */
+    struct server_departure departure;
+    const char *keys; /* static: what the old disk has of them */
+};
+
 /* server_step_fn, while the only node may be stopped */
 static int step_copying(struct server_nodes *nodes, void *context)
 {
@@ -360,120 +235,88 @@ static int step_copying(struct server_nodes *nodes, void *context)
     return server_nodes_poll(nodes);
 }
 
-/* The old disk stays the node's until its successor is complete. */
-static int hand_over(struct server_nodes *nodes,
-                     struct server_task *plan,
-                     struct server_disk *new,
-                     struct errmsg *msg)
+static int run_plan(struct disk_steps *steps, struct errmsg *msg)
 {
-    struct server_disks *disks = &nodes->disks;
-    struct server_disk *old;
-    struct server_disk before;
-    int rc = reopen(nodes, plan->node, &old, msg);
+    struct server_nodes *nodes = ((struct change *)steps->context)->nodes;
+    int rc;
 
-    if (rc != 0) {
-        return rc;
+    if (steps->plan.kind == TASK_COPY) {
+        return server_nodes_run_task(nodes, &steps->plan, step_copying, NULL,
+                                     msg);
     }
-    before = *old;
-    plan->kind = TASK_COPY;
-    plan->successor = (size_t)(new - disks->list);
-    rc = server_nodes_run_task(nodes, plan, step_copying, NULL, msg);
-    /* The arrival of another disk admits every OPEN one. */
-    if (rc == 0 && old->state != DISK_OPEN) {
+    if (steps->plan.kind != TASK_CHECK_LOSS) {
+        return run_task(nodes, &steps->plan, msg);
+    }
+    if (steps->old != NULL) {
+        server_nodes_withhold(nodes, steps->old, "it is being replaced");
+    }
+    rc = run_task(nodes, &steps->plan, msg);
+    server_nodes_retry(nodes);
+    return rc;
+}
+
+static int stop(struct disk_steps *steps, struct errmsg *msg)
+{
+    struct change *change = steps->context;
+
+    change->departure = server_departure_plan(steps->disks, steps->plan.node);
+    return steps->plan.is_copied
+               ? reopen(change->nodes, steps->plan.node, &steps->old, msg)
+               : give_up(change->nodes, &steps->plan, msg);
+}
+
+static int assign(struct disk_steps *steps, struct errmsg *msg)
+{
+    struct server_disks *disks = steps->disks;
+    struct server_disk *new = steps->new;
+    uint32_t node = steps->plan.node;
+    const char *address = server_address_at(disks, steps->plan.port);
+    int rc;
+
+    /* The old disk has come back, or the arrival of another has admitted it. */
+    if (steps->plan.is_copied ? steps->old->state != DISK_OPEN
+                              : server_disks_find(disks, node) != NULL) {
         errmsg_set(msg,
                    "the disks have changed meanwhile: run the command again");
-        rc = -EAGAIN;
+        return -EAGAIN;
+    }
+    if (steps->plan.is_copied) {
+        return server_successor_switch(disks, steps->old, new, address, msg);
+    }
+    rc = host_copy_remove(server_files_copy(disks, new), msg);
+    if (rc == 0) {
+        rc = server_files_remove(
+            server_files_path(disks, new->path, SERVER_HISTORY), msg);
     }
     if (rc == 0) {
-        rc = server_successor_switch(
-            disks, old, new,
-            arena_printf(&disks->arena, "%s:%u", disks->host, plan->port), msg);
-    }
-    if (rc != 0) {
-        (void)activate(nodes, old, &(struct errmsg){ "" });
-        return rc;
-    }
-    disown(disks, &before);
-    rc = server_disks_scan(disks, new, msg);
-    plan->kind = TASK_MEASURE;
-    return rc == 0 ? activate(nodes, new, msg) : rc;
-}
-
-/* The node starts on an empty disk, and the cluster rebuilds its data. */
-static int rebuild(struct server_nodes *nodes,
-                   struct server_task *plan,
-                   struct server_disk *new,
-                   bool is_forced,
-                   struct errmsg *msg)
-{
-    struct server_disk *old = server_disks_find(&nodes->disks, plan->node);
-    const struct server_disk before =
-        old != NULL ? *old : (struct server_disk){ .state = DISK_ABSENT };
-    int rc = give_up(nodes, plan, msg);
-
-    if (rc == 0 && before.state != DISK_ACTIVE && !is_forced) {
-        if (old != NULL) {
-            server_nodes_withhold(nodes, old, "it is being replaced");
-        }
-        plan->kind = TASK_CHECK_LOSS;
-        rc = run_task(nodes, plan, msg);
-        server_nodes_retry(nodes);
-    }
-    if (rc == 0 && server_disks_find(&nodes->disks, plan->node) != NULL) {
-        errmsg_set(
-            msg, "the old disk has come back meanwhile: run the command again");
-        rc = -EAGAIN;
+        rc = server_serial_assign(disks, new, node, false, msg);
     }
     if (rc == 0) {
-        rc = fill(nodes, new, plan, msg);
+        server_state_expect(disks, new, node);
+        rc = server_disks_assign(disks, new, node, address, msg);
     }
-    if (rc == 0 && before.state == DISK_ACTIVE) {
-        disown(&nodes->disks, &before);
-    }
-    plan->kind = TASK_AWAIT;
     return rc;
 }
 
-static int replace(struct server_nodes *nodes,
-                   uint32_t node,
-                   struct server_disk *new,
-                   bool is_forced,
-                   struct errmsg *msg)
+static int start(struct disk_steps *steps,
+                 struct server_disk *disk,
+                 struct errmsg *msg)
 {
-    struct server_disks *disks = &nodes->disks;
-    const struct server_disk *old =
-        node != 0 ? server_disks_find(disks, node) : NULL;
-    bool copies = old != NULL && old->state == DISK_ACTIVE &&
-                  host_copy_exists(server_successor_copy(disks, new));
-    struct server_task plan = { .kind = TASK_GIVE_UP,
-                                .node = node,
-                                .keeps_blocks = copies,
-                                .is_copied = copies };
-    int rc = run_task(nodes, &plan, msg);
-    const struct server_departure departure =
-        server_departure_plan(disks, plan.node);
-    const char *keys;
+    struct change *change = steps->context;
+    int rc = disk == steps->new && steps->plan.is_copied
+                 ? server_disks_scan(steps->disks, disk, msg)
+                 : 0;
 
     if (rc == 0) {
-        rc = copies ? hand_over(nodes, &plan, new, msg)
-                    : rebuild(nodes, &plan, new, is_forced, msg);
+        rc = activate(change->nodes, disk, msg);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    keys = server_departure_run(nodes, &departure);
-    rc = run_task(nodes, &plan, msg);
-    if (rc == 0) {
-        errmsg_set(
-            msg, "%s is now node %" PRIu32 ". %s%s", new->path, plan.node,
-            copies ? "It has all data of the old disk, which can be unmounted."
-                   : "'gabion repair' waits until it has its data.",
-            keys);
-    } else if (keys[0] != '\0') {
-        errmsg_set(msg, "%s.%s", arena_strdup(&disks->arena, msg->text), keys);
+    if (rc == 0 && disk == steps->new) {
+        change->keys = server_departure_run(change->nodes, &change->departure);
     }
     return rc;
 }
+
+/* ---------------------------------------------------------------- removals */
 
 void server_changes_drop_removed(struct server_nodes *nodes,
                                  const struct server_task *task)
@@ -531,7 +374,7 @@ int server_changes_continue_alone(struct server_nodes *nodes,
 
 /* Complete a request from the machine's record. `*ret_path` is that of the new
  * disk, or NULL. Errors: -ENOENT */
-static int interpret(const struct server_disks *disks,
+static int interpret(struct server_disks *disks,
                      const struct host_request *request,
                      uint32_t *ret_node,
                      const char **ret_path,
@@ -541,13 +384,10 @@ static int interpret(const struct server_disks *disks,
         request->node != 0
             ? local_server_disk(disks->record, request->node)
             : local_server_disk_at(disks->record, request->old_path);
-    bool is_known = old != NULL || request->old_path[0] == '\0' ||
-                    local_server_has_replaced(disks->record, request->old_path);
 
-    for (size_t i = 0; i < disks->n; i++) {
-        is_known |= strcmp(disks->list[i].path, request->old_path) == 0;
-    }
-    if (!is_known) {
+    if (old == NULL && request->old_path[0] != '\0' &&
+        !local_server_has_replaced(disks->record, request->old_path) &&
+        server_disks_at(disks, request->old_path) == NULL) {
         errmsg_set(msg, "%s is not a disk of the server: see 'gabion status'",
                    request->old_path);
         return -ENOENT;
@@ -573,8 +413,11 @@ int server_changes_apply(struct server_nodes *nodes,
                          const struct host_request *request,
                          struct errmsg *msg)
 {
-    struct server_task plan = { .kind = TASK_GIVE_UP, .keeps_blocks = true };
-    struct server_disk *new = NULL;
+    static const struct disk_runner runner = { run_plan, stop, assign, start };
+    struct change change = { .nodes = nodes, .keys = "" };
+    struct disk_steps steps = { &runner, &change, &nodes->disks, NULL,
+                                .plan = { TASK_GIVE_UP,
+                                          .keeps_blocks = true } };
     const char *path = NULL;
     int rc;
 
@@ -582,22 +425,23 @@ int server_changes_apply(struct server_nodes *nodes,
         server_nodes_retry(nodes);
     }
     server_changes_follow_removals(nodes);
-    rc = interpret(&nodes->disks, request, &plan.node, &path, msg);
+    rc = interpret(&nodes->disks, request, &steps.plan.node, &path, msg);
     if (rc == 0 && path == NULL) {
-        rc = run_task(nodes, &plan, msg);
-        return rc == 0 ? detach(nodes, &plan, msg) : rc;
+        rc = run_task(nodes, &steps.plan, msg);
+        return rc == 0 ? detach(nodes, &steps.plan, msg) : rc;
     }
     if (rc == 0) {
-        rc = open_new(nodes, path, &new, msg);
+        rc = open_new(nodes, path, &steps.new, msg);
     }
     if (rc == 0) {
-        rc = (request->change & HOST_CHANGE_MASK) == HOST_ADD
-                 ? add(nodes, new, (request->change & HOST_FOR_SPACE) != 0, msg)
-                 : replace(nodes, plan.node, new,
-                           (request->change & HOST_FORCED) != 0, msg);
+        rc = disk_steps_run(&steps, request->change, msg);
     }
-    if (new != NULL &&new->state == DISK_OPEN) {
-        server_disks_release(&nodes->disks, new);
+    if (change.keys[0] != '\0') {
+        errmsg_set(msg, "%s%s%s", arena_strdup(&nodes->disks.arena, msg->text),
+                   rc == 0 ? "" : ".", change.keys);
+    }
+    if (steps.new != NULL && steps.new->state == DISK_OPEN) {
+        server_disks_release(&nodes->disks, steps.new);
     }
     return rc;
 }

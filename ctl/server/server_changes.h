@@ -1,4 +1,5 @@
-/* Adding, replacing and detaching the disks of a running `gabion server`. */
+/* Changes the disks of a running `gabion server`: it is the runner of
+ * disk_steps.h, and detaches and drops disks. */
 #pragma once
 
 #include "ctl/host/host_control.h"

@@ -101,9 +101,7 @@ static int begin_cluster(struct server_disks *disks,
     for (uint32_t i = 0; i < host.n_disks && rc == 0; i++) {
         spaces[i] = create_measure(disks->list[i].path);
         rc = server_address_check_port(
-            disks,
-            arena_printf(&disks->arena, "%s:%u", disks->host,
-                         rpc_address_port(host.address) + i),
+            disks, server_address_at(disks, rpc_address_port(host.address) + i),
             msg);
     }
     if (rc == -EADDRINUSE) {

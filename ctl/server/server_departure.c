@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "ctl/server/key_links.h"
@@ -76,17 +75,6 @@ static int erase(const struct child *child)
     return rc == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-static bool is_in_use(const struct server_disks *disks, const char *path)
-{
-    for (size_t i = 0; i < disks->n; i++) {
-        if (disks->list[i].state != DISK_ABSENT &&
-            strcmp(disks->list[i].path, path) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* The disk may hang, so only a child accesses it. */
 static bool try_to_erase(struct server_nodes *nodes,
                          const struct server_departure *departure)
@@ -113,11 +101,16 @@ static bool try_to_erase(struct server_nodes *nodes,
 const char *server_departure_run(struct server_nodes *nodes,
                                  const struct server_departure *departure)
 {
+    const struct server_disk *disk =
+        departure->path != NULL
+            ? server_disks_at(&nodes->disks, departure->path)
+            : NULL;
+
     if (!departure->may_have_keys) {
         return "";
     }
     if (departure->path != NULL && nodes->disks.config == NULL &&
-        !is_in_use(&nodes->disks, departure->path) &&
+        (disk == NULL || disk->state == DISK_ABSENT) &&
         try_to_erase(nodes, departure)) {
         return " The keys on the old disk have been erased.";
     }

@@ -36,6 +36,17 @@ struct server_disk *server_disks_find(struct server_disks *disks, uint32_t node)
     return NULL;
 }
 
+struct server_disk *server_disks_at(struct server_disks *disks,
+                                    const char *path)
+{
+    for (size_t i = 0; i < disks->n; i++) {
+        if (strcmp(disks->list[i].path, path) == 0) {
+            return &disks->list[i];
+        }
+    }
+    return NULL;
+}
+
 int server_disks_get(struct server_disks *disks,
                      const char *path,
                      struct server_disk **ret_disk,
@@ -272,8 +283,7 @@ static int prepare(struct server_disks *disks,
         rc = node_files_move_host(disk->config, address, disks->host, msg);
     }
     if (rc == 0) {
-        disk->address = arena_printf(&disks->arena, "%s:%u", disks->host,
-                                     rpc_address_port(address));
+        disk->address = server_address_at(disks, rpc_address_port(address));
         rc = server_files_write_conf(disks, disk, disk->address, msg);
     }
     return rc;

@@ -3,9 +3,10 @@
  *
  *   DIR/node-ID/   the data directory of a node
  *   DIR/config/    that node's files (cli/node_files.h), and the
- *                  cluster's (server_keys.h). With --dir, all disks share one
- * directory. DIR/takeovers  see server_history.h DIR/serial     see
- * server_serial.h DIR/incoming/  see server_successor.h
+ *                  cluster's (server_keys.h). With --dir, all disks share it.
+ *   DIR/takeovers  see server_history.h
+ *   DIR/serial     see server_serial.h
+ *   DIR/incoming/  see server_successor.h
  *
  * 1. An empty directory may be a mount point without its disk. It gets a node
  *    only while the cluster is created, or on request.
@@ -13,6 +14,8 @@
  * 3. An intact copy of a key is never overwritten (server_copies.h).
  * 4. The file config/creating exists from before cluster.conf until all disks
  *    have their nodes. No node runs meanwhile, and the next start resumes.
+ *
+ * `gabion disk` lists a machine's disks in the same struct, for disk_steps.h.
  *
  * All functions describe their errors in `msg`. */
 #pragma once
@@ -55,6 +58,8 @@ struct server_disks {
     const struct server_options *options;    /* borrowed */
     struct server_disk list[HOST_DISKS_MAX]; /* only ever grows */
     size_t n;
+    /* The nodes are units, and the path of each disk is a data directory. */
+    bool has_units;
     const char *config, *metadata; /* canonical, of the options; or NULL */
     char host[RPC_TARGET_SIZE_MAX];
     uint64_t cluster;    /* 0: not known yet */
@@ -72,7 +77,8 @@ struct server_disks {
     int file_watch;    /* owned: an inotify descriptor; or -1 */
     int store_watch;   /* of the server's directory, in `file_watch`; 0: none */
     const char *files; /* the directory with admin.pem, for the children */
-    const char *seeds; /* comma-separated addresses */
+    const char *identity; /* for tasks; NULL: that admin.pem */
+    const char *seeds;    /* with commas; NULL: the addresses in cluster.conf */
 
     struct arena arena;
 };
@@ -139,6 +145,10 @@ void server_disks_leave_out(struct server_disks *disks,
 /* The disk of `node`, unless it is ABSENT; or NULL. */
 struct server_disk *server_disks_find(struct server_disks *disks,
                                       uint32_t node);
+
+/* The disk at the canonical `path`, in any state; or NULL. */
+struct server_disk *server_disks_at(struct server_disks *disks,
+                                    const char *path);
 
 /* The addresses of up to `n_max` nodes that run or restart, with commas; NULL:
  * none. */

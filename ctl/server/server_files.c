@@ -31,8 +31,36 @@ char *server_files_path(struct server_disks *disks,
 char *server_files_data(struct server_disks *disks,
                         const struct server_disk *disk)
 {
-    return arena_printf(&disks->arena, "%s/" SERVER_NODE_PREFIX "%" PRIu32,
-                        disk->path, disk->node);
+    return disks->has_units ? arena_strdup(&disks->arena, disk->path)
+                            : arena_printf(&disks->arena,
+                                           "%s/" SERVER_NODE_PREFIX "%" PRIu32,
+                                           disk->path, disk->node);
+}
+
+const char *server_files_copy(struct server_disks *disks,
+                              const struct server_disk *disk)
+{
+    return disks->has_units
+               ? disk->path
+               : server_files_path(disks, disk->path, HOST_INCOMING);
+}
+
+void server_files_disown(struct server_disks *disks,
+                         const struct server_disk *old)
+{
+    const char *from = disks->has_units
+                           ? server_files_path(disks, old->path, "superblock")
+                           : server_files_data(disks, old);
+    const char *to = server_files_path(disks, old->path,
+                                       disks->has_units ? "superblock.replaced"
+                                                        : SERVER_REPLACED);
+
+    if (rename(from, to) != 0 || fd_sync_parent(to) != 0) {
+        (void)fprintf(stderr,
+                      "warning: %s still has its node, which must not start "
+                      "there again: take it off any list of disks\n",
+                      old->path);
+    }
 }
 
 const char *server_files_config(struct server_disks *disks,

@@ -26,6 +26,15 @@ char *server_files_data(struct server_disks *disks,
 char *server_files_node_conf(struct arena *arena,
                              const struct server_disk *disk);
 
+/* The directory on a new disk for the copy of a node (ctl/host/host_copy.h). */
+const char *server_files_copy(struct server_disks *disks,
+                              const struct server_disk *disk);
+
+/* Keep a replaced disk that still works from being taken for its node. A
+ * failure is a warning. */
+void server_files_disown(struct server_disks *disks,
+                         const struct server_disk *old);
+
 bool server_files_is_missing(const char *path);
 bool server_files_is_on_root(const char *path); /* the filesystem of / */
 

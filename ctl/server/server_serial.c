@@ -63,43 +63,29 @@ static void remember(const char *memory, uint64_t serial)
     }
 }
 
-/* The time orders the disks if this machine has never seen the old one. */
-static uint64_t choose_next(const char *memory)
-{
-    uint64_t next = load(memory) + 1;
-    uint64_t now = (uint64_t)clock_real_ns();
-
-    return MAX(next, now);
-}
-
 int server_serial_assign(struct server_disks *disks,
                          const struct server_disk *disk,
                          uint32_t node,
+                         bool has_copy,
                          struct errmsg *msg)
 {
     const char *memory = memory_path(disks, node);
-    uint64_t serial = choose_next(memory);
+    uint64_t next = load(memory) + 1;
+    /* The time orders the disks if this machine has never seen the old one. */
+    uint64_t now = (uint64_t)clock_real_ns();
+    uint64_t serial = MAX(next, now);
     int rc;
 
     assert(disk->state == DISK_OPEN && disk->node == 0 && node != 0);
+    /* The request for a copy has come through that directory. */
+    assert(memory != NULL || !has_copy);
     rc = store(own_path(disks, disk), serial, "", msg);
-    if (rc == 0) {
+    if (rc == 0 && has_copy) {
+        rc = store(memory, serial, disk->path, msg);
+    } else if (rc == 0) {
         remember(memory, serial);
     }
     return rc;
-}
-
-int server_serial_hand_over(struct server_disks *disks,
-                            const struct server_disk *disk,
-                            uint32_t node,
-                            struct errmsg *msg)
-{
-    const char *memory = memory_path(disks, node);
-    uint64_t serial = choose_next(memory);
-    int rc = store(own_path(disks, disk), serial, "", msg);
-
-    assert(memory != NULL); /* the request has come through that directory */
-    return rc == 0 ? store(memory, serial, disk->path, msg) : rc;
 }
 
 const char *server_serial_find_successor(struct server_disks *disks,

@@ -7,18 +7,13 @@
 #include "ctl/server/server_disks.h"
 
 /* Number an empty disk before it gets `node`. The old disk counts as replaced
- * from then on. Errors: those of the filesystem */
+ * from then on. If the disk `has_copy` of the node, the machine must remember
+ * the number, together with the disk's path. Errors: those of the filesystem */
 MUST_CHECK int server_serial_assign(struct server_disks *disks,
                                     const struct server_disk *disk,
                                     uint32_t node,
+                                    bool has_copy,
                                     struct errmsg *msg);
-
-/* Likewise for a disk with a complete copy of the node. The machine must
- * remember it, together with its path. */
-MUST_CHECK int server_serial_hand_over(struct server_disks *disks,
-                                       const struct server_disk *disk,
-                                       uint32_t node,
-                                       struct errmsg *msg);
 
 /* That path, if it has the same disk now, and that is the node's newest; or
  * NULL. */

@@ -12,19 +12,13 @@
 #include "ctl/server/server_serial.h"
 #include "ctl/server/server_state.h"
 
-const char *server_successor_copy(struct server_disks *disks,
-                                  const struct server_disk *disk)
-{
-    return server_files_path(disks, disk->path, HOST_INCOMING);
-}
-
 /* The steps after the decision, which can be repeated. */
 static int complete(struct server_disks *disks,
                     const struct server_disk *new,
                     uint32_t node,
                     struct errmsg *msg)
 {
-    const char *copy = server_successor_copy(disks, new);
+    const char *copy = server_files_copy(disks, new);
     const char *data = server_files_data(
         disks, &(struct server_disk){ .path = new->path, .node = node });
     int rc = host_copy_release(copy, msg);
@@ -71,7 +65,7 @@ int server_successor_switch(struct server_disks *disks,
         rc = copy_files(disks, old, new, msg);
     }
     if (rc == 0) {
-        rc = server_serial_hand_over(disks, new, node, msg);
+        rc = server_serial_assign(disks, new, node, true, msg);
     }
     if (rc == 0) {
         rc = complete(disks, new, node, msg);

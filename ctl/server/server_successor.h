@@ -3,15 +3,11 @@
  * incarnation, so the cluster sees a restart and rebuilds nothing.
  *
  * The node must never run on the older of the two. So one durable step decides,
- * server_serial_hand_over(). Before it the successor counts as empty, and after
+ * server_serial_assign(). Before it the successor counts as empty, and after
  * it the old disk counts as replaced. */
 #pragma once
 
 #include "ctl/server/server_disks.h"
-
-/* The directory of the copy on a disk. */
-const char *server_successor_copy(struct server_disks *disks,
-                                  const struct server_disk *disk);
 
 /* Decide for `new`, whose copy is complete, and give it the node. Both disks
  * are OPEN, and become ABSENT if the decision was made.

@@ -3,14 +3,53 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cli/argument_values.h"
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
+#include "ctl/server/server_files.h"
 #include "ctl/status/status_conditions.h"
 #include "ctl/status/status_disks.h"
 
 #define STATUS_MS 3000
+
+int task_open(struct task *task, struct errmsg *msg)
+{
+    struct server_disks *disks = task->disks;
+    int rc = cluster_map_load(
+        server_files_path(disks, disks->files, SERVER_CONF), &task->conf, msg);
+
+    task->call.identity =
+        disks->identity != NULL
+            ? disks->identity
+            : server_files_path(disks, disks->files, "admin.pem");
+    if (rc == 0 && disks->seeds != NULL) {
+        return argument_add_seeds(&task->call, "--address", disks->seeds, msg);
+    }
+    /* Local nodes reply at once, or refuse the connection at once. */
+    for (int is_local = 1; is_local >= 0; is_local--) {
+        for (size_t i = 0; rc == 0 && i < task->conf->n_nodes; i++) {
+            const struct cluster_node *node = &task->conf->nodes[i];
+
+            if ((server_disks_find(disks, node->id) != NULL) == is_local) {
+                rc = argument_add_seeds(&task->call, SERVER_CONF, node->address,
+                                        msg);
+            }
+        }
+    }
+    return rc;
+}
+
+void task_close(struct task *task)
+{
+    status_clear(&task->status);
+    cluster_map_unref(task->call.map);
+    rpc_client_free(task->call.rpc);
+    cluster_map_unref(task->conf);
+    tree_call_close(&task->call);
+    *task = (struct task){ .disks = task->disks, .shared = task->shared };
+}
 
 /* ------------------------------------------------------------------- nodes */
 
@@ -23,13 +62,14 @@ static bool is_on_host(const struct task *task, const struct cluster_node *node)
     }
     rpc_address_host(node->address, host);
     return strcasecmp(host, task->disks->host) == 0 ||
-           rpc_address_is_loopback(node->address);
+           (!task->disks->has_units && rpc_address_is_loopback(node->address));
 }
 
 /* The map has the former address of a node that was down during a move. */
 bool task_is_here(const struct task *task, const struct cluster_node *node)
 {
-    return is_on_host(task, node) ||
+    return server_disks_find(task->disks, node->id) != NULL ||
+           is_on_host(task, node) ||
            is_on_host(task, cluster_map_node(task->conf, node->id));
 }
 
@@ -54,7 +94,8 @@ static bool are_registered(const struct task *task)
             (node == NULL || node->incarnation == 0 ||
              !task->status.nodes[node - map->nodes].up ||
              task->status.nodes[node - map->nodes].is_new ||
-             strcmp(node->address, disk->address) != 0)) {
+             (disk->address != NULL &&
+              strcmp(node->address, disk->address) != 0))) {
             return false;
         }
     }
@@ -62,14 +103,16 @@ static bool are_registered(const struct task *task)
 }
 
 /* Whether the cluster has the feature level of this release, and a pair its
- * second replicas. That is certain to come only while all nodes run here. */
+ * second replicas. That is certain to come only while a server runs all nodes.
+ */
 static bool is_complete(const struct task *task)
 {
     const struct cluster_map *map = task->call.map;
     size_t n_voters = map->n_nodes == 2 && map->n_replicas > 1 ? 2 : 1;
 
     for (size_t i = 0; i < map->n_nodes; i++) {
-        if (server_disks_find(task->disks, map->nodes[i].id) == NULL) {
+        if (task->disks->has_units ||
+            server_disks_find(task->disks, map->nodes[i].id) == NULL) {
             return true;
         }
     }
@@ -114,24 +157,31 @@ bool task_is_serving(const struct task *task, bool is_patient)
 
 /* The map comes from the seeds, because its own addresses may be former ones.
  */
-bool task_refresh(struct task *task, struct errmsg *why)
+int task_fetch_map(struct task *task, struct errmsg *msg)
 {
     struct tree_call *call = &task->call;
     const struct cluster_query query = { .seeds =
                                              (const char *const *)call->seeds,
                                          .n_seeds = call->n_seeds,
-                                         .cluster = task->disks->cluster,
+                                         .cluster = task->conf->id,
                                          .deadline_ms =
                                              clock_mono_ms() + STATUS_MS };
+    int rc = call->rpc == NULL
+                 ? cluster_client_new(call->identity, &call->rpc, msg)
+                 : 0;
 
     status_clear(&task->status);
     cluster_map_unref(call->map);
     call->map = NULL;
-    if (call->rpc == NULL &&
-        cluster_client_new(call->identity, &call->rpc, why) != 0) {
-        return false;
-    }
-    if (cluster_client_get_map(call->rpc, &query, &call->map, why) != 0 ||
+    return rc == 0 ? cluster_client_get_map(call->rpc, &query, &call->map, msg)
+                   : rc;
+}
+
+bool task_refresh(struct task *task, struct errmsg *why)
+{
+    const struct tree_call *call = &task->call;
+
+    if (task_fetch_map(task, why) != 0 ||
         status_collect(call->rpc, call->map, clock_mono_ms() + STATUS_MS,
                        &task->status) != 0) {
         return false;

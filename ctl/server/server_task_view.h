@@ -19,6 +19,12 @@ struct task {
     struct cluster_map *conf;     /* counted: cluster.conf */
 };
 
+/* Find the seeds and the identity for a task that has only its first members.
+ * Call task_close() even after an error, which leaves it ready to be opened.
+ * Errors, described in `msg`: those of cluster_map_load() */
+MUST_CHECK int task_open(struct task *task, struct errmsg *msg);
+void task_close(struct task *task);
+
 /* Whether the node belongs to this server. */
 bool task_is_here(const struct task *task, const struct cluster_node *node);
 bool task_lacks_disk(const struct task *task, const struct cluster_node *node);
@@ -27,6 +33,9 @@ bool task_lacks_disk(const struct task *task, const struct cluster_node *node);
 typedef bool task_condition_fn(const struct task *task, bool is_patient);
 
 task_condition_fn task_has_map, task_has_quorum, task_is_serving;
+
+/* Errors, described in `msg`: those of cluster_client.h */
+MUST_CHECK int task_fetch_map(struct task *task, struct errmsg *msg);
 
 /* Fetch the map and the status. `why` gets the health, or the failure. */
 bool task_refresh(struct task *task, struct errmsg *why);

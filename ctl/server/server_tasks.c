@@ -6,7 +6,6 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "cli/argument_values.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
@@ -14,7 +13,6 @@
 #include "ctl/node/node.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_files.h"
-#include "ctl/server/server_successor.h"
 #include "ctl/server/server_task_finish.h"
 #include "ctl/server/server_task_mirror.h"
 #include "ctl/server/server_task_seal.h"
@@ -370,7 +368,9 @@ static int declare_dead(struct task *task, struct errmsg *msg)
     return rc;
 }
 
-/* A node that has never started is left from an interrupted attempt. */
+/* A node that has never started is left from an interrupted attempt. One that
+ * was removed keeps its port while it has a disk, because it may start again.
+ */
 static int add_node(struct task *task, struct errmsg *msg)
 {
     const struct cluster_map *map = task->call.map;
@@ -386,7 +386,9 @@ static int add_node(struct task *task, struct errmsg *msg)
         const struct cluster_node *node = &map->nodes[i];
         uint16_t used = rpc_address_port(node->address);
 
-        if (task_lacks_disk(task, node) && node->incarnation == 0) {
+        if (shared->node != 0
+                ? node->id == shared->node
+                : task_lacks_disk(task, node) && node->incarnation == 0) {
             shared->node = node->id;
             shared->port = used;
             return 0;
@@ -397,8 +399,13 @@ static int add_node(struct task *task, struct errmsg *msg)
             memcpy(new.zone.name, node->zone_name, sizeof new.zone.name);
         }
     }
+    for (size_t i = 0; i < task->conf->n_nodes; i++) {
+        if (server_disks_find(disks, task->conf->nodes[i].id) != NULL) {
+            port = MAX(port, rpc_address_port(task->conf->nodes[i].address));
+        }
+    }
     do {
-        new.address = arena_printf(&disks->arena, "%s:%u", disks->host, ++port);
+        new.address = server_address_at(disks, ++port);
         rc = server_address_check_port(disks, new.address, msg);
     } while (rc != 0 && port < UINT16_MAX);
     shared->port = port;
@@ -433,7 +440,7 @@ static int complete_copy(struct server_disks *disks, struct server_task *shared)
     }
     return host_copy_finish(
         server_files_data(disks, old),
-        server_successor_copy(disks, &disks->list[shared->successor]),
+        server_files_copy(disks, &disks->list[shared->successor]),
         &shared->msg);
 }
 
@@ -460,26 +467,16 @@ static int run_on_cluster(struct server_disks *disks,
     };
     struct task task = { .disks = disks, .shared = shared };
     struct errmsg *msg = &shared->msg;
-    int rc = argument_add_seeds(&task.call, "--address", disks->seeds, msg);
+    int rc = task_open(&task, msg);
 
     log_set_level(LOG_ERROR);
-    task.call.identity = server_files_path(disks, disks->files, "admin.pem");
-    if (rc == 0) {
-        rc = cluster_map_load(
-            server_files_path(disks, disks->files, SERVER_CONF), &task.conf,
-            msg);
-    }
     if (rc == 0) {
         rc = task_await(&task, kinds[shared->kind].condition, msg);
     }
     if (rc == 0 && kinds[shared->kind].step != NULL) {
         rc = kinds[shared->kind].step(&task, msg);
     }
-    status_clear(&task.status);
-    cluster_map_unref(task.call.map);
-    rpc_client_free(task.call.rpc);
-    cluster_map_unref(task.conf);
-    tree_call_close(&task.call);
+    task_close(&task);
     return rc;
 }
 

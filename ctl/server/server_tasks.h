@@ -1,5 +1,6 @@
 /* The steps of `gabion server` that need the cluster. Each runs in a
- * short-lived child, and leaves all changes of the disks to its parent. */
+ * short-lived child, and leaves all changes of the disks to its parent. For
+ * nodes that are units, `gabion disk` runs those of disk_steps.h itself. */
 #pragma once
 
 #include "ctl/server/server_disks.h"
@@ -16,7 +17,7 @@ enum server_task_kind {
     TASK_FINISH,
     /* Only find the nodes that have been removed. */
     TASK_FIND_REMOVED,
-    /* Find or add a node for a new disk. */
+    /* Find or add a node for a new disk, unless `node` names it. */
     TASK_ADD,
     /* Check that the disk of `node` can be given up. If that is 0, it is the
      * only node that lacks its disk. */

@@ -105,6 +105,11 @@ new_disk large 2G
 expect_error "neither the id nor the data directory" gabion disk replace 7 --dir "$etc"
 expect_error "disk6 is not empty, it has the data of a node" gabion disk replace 6 --dir "$etc"
 expect_error "node 5 has its data in" gabion disk replace 6 "$work/disk5" --dir "$etc"
+mkdir "$XDG_STATE_HOME/unmounted"
+if [ "$(stat -c %d "$XDG_STATE_HOME/unmounted")" = "$(stat -c %d /)" ]; then
+    ! gabion disk add "$XDG_STATE_HOME/unmounted" --dir "$etc" >"$work/said" 2>&1 &&
+        grep -q "unlike the other disks" "$work/said" || fail "a disk that is not mounted: $(cat "$work/said")"
+fi
 expect_error "add a node first" gabion node drain 6
 stop_node 4
 stop_node 5

@@ -1,5 +1,5 @@
 #!/bin/bash
-# `gabion disk` for nodes that run as services: a second disk becomes a mirror, and a replacement that is
+# `gabion disk` for nodes that run as services: a second disk becomes a mirror, and a change that is
 # killed at any step is completed by running it again. A script plays systemctl.
 [ -n "${has_own_mounts:-}" ] || has_own_mounts=yes exec unshare --mount "$0" "$@"
 # shellcheck source=tests/mount/lib.sh
@@ -75,7 +75,18 @@ for action in stop restart; do
     old=$new
 done
 
-echo "a second disk is a mirror"
-gabion disk add "$work/disk2" | contains 'and after it 1 disk' || fail "no mirror is promised"
+echo "a disk that is not mounted is refused, and so is a second command"
+echo "/dev/new $work/disk2 ext4 defaults" >/etc/fstab
+expect_error 'is not mounted' gabion disk add "$work/disk2"
+expect_error 'is not mounted' gabion disk replace 1 "$work/disk2"
+: >/etc/fstab
+expect_error "another 'gabion disk'" flock /etc/gabion "$build/ctl/gabion" disk add "$work/disk2"
+
+echo "a second disk is a mirror, although the command is killed"
+echo restart >"$work/fatal"
+! gabion disk add "$work/disk2" >"$work/said" 2>&1 || fail "the command was not killed"
+grep -q 'and after it 1 disk' "$work/said" || fail "no mirror is promised: $(cat "$work/said")"
+gabion disk add "$work/disk2" | contains 'Both disks get a copy' || fail "the mirror is not completed"
+expect_error 'node 2 has its data in' gabion disk add "$work/disk2"
 gabion repair >/dev/null
-await_status 'code == 0'
+await_status 'code == 0 and s["policy"]["m"] == 1'
