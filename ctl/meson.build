@@ -16,7 +16,7 @@ subdir('identity')
 subdir('server')
 subdir('disk')
 
-ctl_lib = static_library('ctl', ctl_sources, c_args: ctl_args, dependencies: [cli, gfshare, jansson, microhttpd])
+ctl_lib = static_library('ctl', ctl_sources, c_args: ctl_args, dependencies: [cli, gfshare, jansson, microhttpd, systemd])
 ctl = declare_dependency(link_with: ctl_lib, dependencies: [cli, jansson])
 ctl_program = executable('gabion', 'main.c', dependencies: ctl,
   c_args: version_arg, install: true)

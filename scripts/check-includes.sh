@@ -106,7 +106,7 @@ home 'curl' '^(gateway/events/webhook_client|gateway/sts/issuers|tests/unit/gate
 home 'minizip' '^transfer/minio/export\.c'
 home 'libgfshare' '^ctl/server/vault\.c'
 home 'libmount' '^(common/config/mountpoint_line|fusefs/system/netdev)\.c'
-home 'systemd' '^(storaged/(journal|notify_systemd)\.c|fusefs/(system/(manager|manager_unit|scope)|process/syslog_forwarder|sleep/sleep_notice)\.c|tests/sim/)'
+home 'systemd' '^(ctl/host/host_service\.c|storaged/(journal|notify_systemd)\.c|fusefs/(system/(manager|manager_unit|scope)|process/syslog_forwarder|sleep/sleep_notice)\.c|tests/sim/)'
 home 'fuse' '^(fusefs/|tests/bench/(hdd|limit))'
 home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/log/raft_log|tests/)'
 home 'raft\.h' '^storaged/raft/'

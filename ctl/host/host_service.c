@@ -4,10 +4,8 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
+#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "common/fd_io.h"
@@ -92,31 +90,9 @@ bool host_service_has_systemd(void)
     return access("/run/systemd/system", F_OK) == 0; /* see sd_booted(3) */
 }
 
-/* The protocol is that of sd_notify(3): clients are built without libsystemd.
- */
 void host_service_report_ready(void)
 {
-    static const char message[] = "READY=1";
-    const char *path = getenv("NOTIFY_SOCKET"); /* NOLINT: no thread sets any */
-    struct sockaddr_un address = { .sun_family = AF_UNIX };
-    size_t length = path != NULL ? strlen(path) : 0;
-    int fd;
-
-    if (length == 0 || length >= sizeof address.sun_path) {
-        return;
-    }
-    memcpy(address.sun_path, path, length + 1);
-    if (path[0] == '@') {
-        address.sun_path[0] = '\0';
-    }
-    fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd >= 0) {
-        (void)sendto(
-            fd, message, strlen(message), MSG_NOSIGNAL,
-            (const struct sockaddr *)&address,
-            (socklen_t)(offsetof(struct sockaddr_un, sun_path) + length));
-        (void)close(fd);
-    }
+    (void)sd_notify(0, "READY=1");
 }
 
 /* Run `systemctl VERB` on the services of `n` nodes. */
