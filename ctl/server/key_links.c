@@ -106,10 +106,9 @@ int key_links_put_vault(struct key_store *store,
  * without a durable name. */
 static int sync_places(const char *path, const char *target, struct errmsg *msg)
 {
-    int rc = server_files_describe(fd_sync_parent(target), target, msg);
+    int rc = server_files_sync_name(target, msg);
 
-    return rc == 0 ? server_files_describe(fd_sync_parent(path), path, msg)
-                   : rc;
+    return rc == 0 ? server_files_sync_name(path, msg) : rc;
 }
 
 static int put_link(struct key_store *store,
@@ -131,7 +130,7 @@ static int put_link(struct key_store *store,
         rc = server_files_put_link(target, path, msg);
     }
     if (rc == 0) {
-        rc = server_files_describe(fd_sync_parent(path), path, msg);
+        rc = server_files_sync_name(path, msg);
     }
     return wipe(fd, rc, &store->arena);
 }
@@ -214,25 +213,6 @@ static int remove_leftovers(struct key_store *store,
     return rc;
 }
 
-/* The owner may have copied the store's files without a sync. */
-static int sync_store(struct key_store *store, struct errmsg *msg)
-{
-    int rc = 0;
-
-    for (size_t i = 0; i < VAULT_CONFIRMED && rc == 0; i++) {
-        const char *path =
-            key_store_path(store, store->dir, key_store_names[i]);
-        int fd = open(path, O_RDONLY | O_CLOEXEC);
-
-        rc = server_files_describe(fd >= 0 && fsync(fd) == 0 ? 0 : -errno, path,
-                                   msg);
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-    }
-    return rc;
-}
-
 int key_links_erase(struct key_store *store,
                     const char *dir,
                     bool with_sealing,
@@ -240,8 +220,10 @@ int key_links_erase(struct key_store *store,
 {
     int rc = key_store_check_replaces(store, dir, msg);
 
-    if (rc == 0) {
-        rc = sync_store(store, msg);
+    /* The owner may have copied the store's files without a sync. */
+    for (size_t i = 0; i < VAULT_CONFIRMED && rc == 0; i++) {
+        rc = server_files_sync(
+            key_store_path(store, store->dir, key_store_names[i]), msg);
     }
     if (rc == 0) {
         rc = remove_leftovers(store, dir, SECRETS, msg);

@@ -41,43 +41,6 @@ static const char help[] =
     "  gabion keys export /run/keys /srv/disk1 /srv/disk2\n";
 /* clang-format on */
 
-/* Errors: -ENOENT */
-static int find_server(struct arena *arena,
-                       const char **ret_dir,
-                       struct cipher_key *ret_key,
-                       struct errmsg *msg)
-{
-    const struct local_server *server = local_cluster_find_server(NULL, arena);
-
-    if (server == NULL) {
-        errmsg_set(msg, "no gabion server of this user is running");
-        return -ENOENT;
-    }
-    *ret_dir = server->dir;
-    if (key_store_read_recovery(
-            arena_printf(arena, "%s/" KEY_STORE_RECOVERY, server->dir),
-            ret_key) != 0) {
-        errmsg_set(msg, "the server has no recovery key: it needs none with "
-                        "--dir, and otherwise makes one at its next start");
-        return -ENOENT;
-    }
-    return 0;
-}
-
-static int run_show(const struct tree_call *call, struct errmsg *msg)
-{
-    struct arena arena = { 0 };
-    struct cipher_key key;
-    const char *dir;
-    int rc = find_server(&arena, &dir, &key, msg);
-
-    if (rc == 0) {
-        (void)fputs(key_store_print_recovery(&key, &arena), call->file);
-    }
-    arena_close(&arena);
-    return rc;
-}
-
 /* Errors: -EKEYREJECTED */
 static int check_copy(const struct cipher_key *key, struct errmsg *msg)
 {
@@ -101,22 +64,42 @@ static int check_copy(const struct cipher_key *key, struct errmsg *msg)
     return 0;
 }
 
-static int run_confirm(const struct tree_call *call, struct errmsg *msg)
+static int confirm(const struct tree_call *call,
+                   const char *dir,
+                   const struct cipher_key *key,
+                   struct errmsg *msg)
 {
-    struct arena arena = { 0 };
-    struct cipher_key key;
-    const char *dir;
-    int rc = find_server(&arena, &dir, &key, msg);
+    int rc = check_copy(key, msg);
 
-    if (rc == 0) {
-        rc = check_copy(&key, msg);
-    }
     if (rc == 0) {
         rc = host_control_call(
             dir, &(struct host_request){ .change = HOST_CONFIRM_KEY }, msg);
     }
     if (rc == 0) {
         (void)fprintf(call->file, "%s\n", msg->text);
+    }
+    return rc;
+}
+
+static int run_on_server(const struct tree_call *call, struct errmsg *msg)
+{
+    struct arena arena = { 0 };
+    const struct local_server *server = local_cluster_find_server(NULL, &arena);
+    struct cipher_key key;
+    int rc = -ENOENT;
+
+    if (server == NULL) {
+        errmsg_set(msg, "no gabion server of this user is running");
+    } else if (key_store_read_recovery(
+                   arena_printf(&arena, "%s/" KEY_STORE_RECOVERY, server->dir),
+                   &key) != 0) {
+        errmsg_set(msg, "the server has no recovery key: it needs none with "
+                        "--dir, and otherwise makes one at its next start");
+    } else if (tree_call_is(call, "confirm")) {
+        rc = confirm(call, server->dir, &key, msg);
+    } else {
+        (void)fputs(key_store_print_recovery(&key, &arena), call->file);
+        rc = 0;
     }
     arena_close(&arena);
     return rc;
@@ -151,8 +134,8 @@ static int run_export(const struct tree_call *call, struct errmsg *msg)
 }
 
 static const struct tree_command subcommands[] = {
-    { "show", .run = run_show },
-    { "confirm", .run = run_confirm },
+    { "show", .run = run_on_server },
+    { "confirm", .run = run_on_server },
     { "export", .required = { "a directory for the keys", "a disk" },
       .n_optional = TREE_ANY_NUMBER, .options = { "recovery-key=" },
       .run = run_export },

@@ -110,7 +110,7 @@ static int check_alone(struct server_disks *disks,
                        struct errmsg *msg)
 {
     struct cluster_map *map = NULL;
-    int rc = server_copies_load_saved(disks, &map, msg);
+    int rc = server_copies_read_saved(disks, NULL, &map, msg);
 
     for (size_t i = 0; rc == 0 && i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];

@@ -163,79 +163,61 @@ const char *server_copies_dir(struct server_disks *disks)
 
 /* --------------------------------------------------- the nodes' saved maps */
 
-typedef int use_fn(const char *path, void *context, struct errmsg *msg);
-
-/* Call `use` with the path of what gabion-storaged prints for `words`. */
-static int with_output(const char *const *words,
-                       use_fn *use,
-                       void *context,
-                       struct errmsg *msg)
+/* Have gabion-storaged print a cluster.conf from the maps on the `n` disks of
+ * `list`. Store it at `target` or, if that is NULL, load it. */
+static int read_maps(const char *step,
+                     const struct server_disk *const *list,
+                     size_t n,
+                     const char *target,
+                     struct cluster_map **ret_conf,
+                     struct errmsg *msg)
 {
+    const char *words[HOST_DISKS_MAX + 3] = { "--server-step", step };
     int output = memfd_create(SERVER_CONF, MFD_CLOEXEC);
-    char path[32];
+    struct arena arena = { 0 };
+    const char *path;
     int rc;
 
     if (output < 0) {
         return server_files_describe(-errno, "memfd_create", msg);
     }
-    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", output);
+    for (size_t i = 0; i < n; i++) {
+        words[2 + i] = arena_printf(&arena, "%s/" SERVER_NODE_PREFIX "%" PRIu32,
+                                    list[i]->path, list[i]->node);
+    }
+    path = arena_printf(&arena, "/proc/self/fd/%d", output);
     rc = server_programs_run_tool(words, output, msg);
     if (rc == 0) {
-        rc = use(path, context, msg);
+        rc = target != NULL ? node_files_copy(path, target, msg)
+                            : cluster_map_load(path, ret_conf, msg);
     }
     (void)close(output);
+    arena_close(&arena);
     return rc;
 }
 
-/* Call `use` with the path of a cluster.conf that matches the saved maps. */
-static int with_saved(struct server_disks *disks,
-                      use_fn *use,
-                      void *context,
-                      struct errmsg *msg)
-{
-    const char *words[HOST_DISKS_MAX + 3] = { "--server-step",
-                                              "print-cluster" };
-    size_t n = 2;
-
-    for (size_t i = 0; i < disks->n; i++) {
-        if (disks->list[i].node != 0) {
-            words[n++] = server_files_data(disks, &disks->list[i]);
-        }
-    }
-    return with_output(words, use, context, msg);
-}
-
-static int load_conf(const char *path, void *ret_conf, struct errmsg *msg)
-{
-    return cluster_map_load(path, ret_conf, msg);
-}
-
-int server_copies_load_saved(struct server_disks *disks,
+int server_copies_read_saved(struct server_disks *disks,
+                             const char *target,
                              struct cluster_map **ret_conf,
                              struct errmsg *msg)
 {
-    return with_saved(disks, load_conf, ret_conf, msg);
+    const struct server_disk *list[HOST_DISKS_MAX];
+    size_t n = 0;
+
+    for (size_t i = 0; i < disks->n; i++) {
+        if (disks->list[i].node != 0) {
+            list[n++] = &disks->list[i];
+        }
+    }
+    return read_maps("print-cluster", list, n, target, ret_conf, msg);
 }
 
 int server_copies_load_current(const struct server_disk *const *list,
                                size_t n,
-                               struct arena *arena,
                                struct cluster_map **ret_conf,
                                struct errmsg *msg)
 {
-    const char *words[HOST_DISKS_MAX + 3] = { "--server-step",
-                                              "print-current" };
-
-    for (size_t i = 0; i < n; i++) {
-        words[2 + i] = arena_printf(arena, "%s/" SERVER_NODE_PREFIX "%" PRIu32,
-                                    list[i]->path, list[i]->node);
-    }
-    return with_output(words, load_conf, ret_conf, msg);
-}
-
-static int copy_conf(const char *path, void *target, struct errmsg *msg)
-{
-    return node_files_copy(path, target, msg);
+    return read_maps("print-current", list, n, NULL, ret_conf, msg);
 }
 
 int server_copies_rebuild_conf(struct server_disks *disks, struct errmsg *msg)
@@ -272,5 +254,5 @@ int server_copies_rebuild_conf(struct server_disks *disks, struct errmsg *msg)
         return -ENOKEY;
     }
     (void)fprintf(stderr, "note: rebuilding %s from the disks\n", target);
-    return with_saved(disks, copy_conf, target, msg);
+    return server_copies_read_saved(disks, target, NULL, msg);
 }

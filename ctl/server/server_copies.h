@@ -29,17 +29,17 @@ const char *server_copies_dir(struct server_disks *disks);
 MUST_CHECK int server_copies_rebuild_conf(struct server_disks *disks,
                                           struct errmsg *msg);
 
-/* Load the file that server_copies_rebuild_conf() would write. Unlike the real
- * one, it lists the nodes of all hosts. Errors, described in `msg`: those of
- * server_programs_run_tool() and cluster_map_load() */
-MUST_CHECK int server_copies_load_saved(struct server_disks *disks,
+/* Make a cluster.conf from those maps, which lists the nodes of all hosts.
+ * Store it at `target` or, if that is NULL, load it. Errors, described in
+ * `msg`: those of server_programs_run_tool() and cluster_map_load() */
+MUST_CHECK int server_copies_read_saved(struct server_disks *disks,
+                                        const char *target,
                                         struct cluster_map **ret_conf,
                                         struct errmsg *msg);
 
-/* Like server_copies_load_saved(), but with the current policy, and from the
- * `n` disks of `list` only. */
+/* Load such a file with the current policy, from the `n` disks of `list` only.
+ */
 MUST_CHECK int server_copies_load_current(const struct server_disk *const *list,
                                           size_t n,
-                                          struct arena *arena,
                                           struct cluster_map **ret_conf,
                                           struct errmsg *msg);

@@ -1,7 +1,6 @@
 #include "ctl/server/server_create.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <unistd.h>
 
 #include "cli/fstab.h"
@@ -150,31 +149,6 @@ static int assign_all(struct server_disks *disks,
     return rc;
 }
 
-/* An earlier attempt may have been killed between writing and syncing them. */
-static int sync_files(struct server_disks *disks,
-                      const char *config,
-                      const char *secrets,
-                      struct errmsg *msg)
-{
-    const char *const paths[] = {
-        server_files_path(disks, config, SERVER_CONF),
-        server_files_path(disks, secrets, NODE_FILES_KEYS),
-    };
-    int rc = 0;
-
-    for (size_t i = 0; i < sizeof paths / sizeof *paths && rc == 0; i++) {
-        const char *path = paths[i];
-        int fd = open(path, O_RDONLY | O_CLOEXEC);
-
-        rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        rc = server_files_describe(rc, path, msg);
-    }
-    return rc;
-}
-
 int server_create_run(struct server_disks *disks, struct errmsg *msg)
 {
     const char *config = server_files_config(disks, &disks->list[0]);
@@ -199,8 +173,14 @@ int server_create_run(struct server_disks *disks, struct errmsg *msg)
         secrets = server_keys_plan(disks, conf);
         rc = create_secrets(disks, secrets, msg);
     }
+    /* An earlier attempt may have been killed before it synced these. */
     if (rc == 0) {
-        rc = sync_files(disks, config, secrets, msg);
+        rc = server_files_sync(server_files_path(disks, config, SERVER_CONF),
+                               msg);
+    }
+    if (rc == 0) {
+        rc = server_files_sync(
+            server_files_path(disks, secrets, NODE_FILES_KEYS), msg);
     }
     if (rc == 0) {
         rc = assign_all(disks, conf, msg);

@@ -51,6 +51,10 @@ MUST_CHECK int server_files_describe(int rc,
 MUST_CHECK int server_files_make_dir(const char *path, struct errmsg *msg);
 MUST_CHECK int server_files_remove(const char *path, struct errmsg *msg);
 
+/* Make the content of a file durable, or its name. */
+MUST_CHECK int server_files_sync(const char *path, struct errmsg *msg);
+MUST_CHECK int server_files_sync_name(const char *path, struct errmsg *msg);
+
 /* Atomically make `path` a link to `target`. This does not sync. */
 MUST_CHECK int server_files_put_link(const char *target,
                                      const char *path,

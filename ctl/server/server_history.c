@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "cli/node_files.h"
-#include "common/fd_io.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_programs.h"
 #include "ctl/server/server_state.h"
@@ -248,7 +247,7 @@ static int perform(struct server_disks *disks,
     case TAKEOVER_REFUSE:
         return refuse(disks, disk, msg);
     case TAKEOVER_SYNC:
-        return server_files_describe(fd_sync_parent(marker), disk->path, msg);
+        return server_files_sync_name(marker, msg);
     case TAKEOVER_REMEMBER:
         advance(disks, disk->history);
         return 0;

@@ -210,8 +210,8 @@ static void read_cluster(struct survey *survey)
             survey->list[i]->path, survey->nodes[i]));
     }
     survey->has_policy =
-        has_run && server_copies_load_current(survey->list, store->n,
-                                              &store->arena, &conf, &why) == 0;
+        has_run &&
+        server_copies_load_current(survey->list, store->n, &conf, &why) == 0;
     if (conf == NULL &&
         cluster_map_load(key_store_path(store, survey->configs[0], SERVER_CONF),
                          &conf, &why) == 0) {
@@ -636,7 +636,7 @@ void server_keys_follow_map(struct server_disks *disks,
     }
     /* All nodes save the same map, and reading one takes a process. */
     if (n_before < 2 &&
-        server_copies_load_current(&disk, 1, &store.arena, &conf, &why) == 0 &&
+        server_copies_load_current(&disk, 1, &conf, &why) == 0 &&
         shape_of(conf) != disks->shape) {
         server_keys_update(disks);
     }

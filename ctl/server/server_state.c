@@ -3,14 +3,13 @@
 #include <assert.h>
 #include <errno.h>
 #include <fnmatch.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/inotify.h>
 #include <unistd.h>
 
 #include "cli/node_files.h"
-#include "common/fd_io.h"
+#include "ctl/host/host_copy.h"
 #include "ctl/host/host_mounts.h"
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
@@ -102,17 +101,6 @@ struct local_server *server_state_find_expected(struct server_disks *disks)
     return NULL;
 }
 
-static int remove_entry(const char *path,
-                        const struct stat *status,
-                        int type,
-                        struct FTW *walk)
-{
-    (void)status;
-    (void)type;
-    (void)walk;
-    return remove(path);
-}
-
 void server_state_forget_former(struct server_disks *disks)
 {
     for (size_t i = 0; i < disks->n; i++) {
@@ -130,8 +118,7 @@ void server_state_forget_former(struct server_disks *disks)
             /* Its disks may only have been put aside, and need these keys. */
             (void)unlink(server_files_path(disks, record->dir, "record"));
         } else {
-            /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread */
-            (void)nftw(record->dir, remove_entry, 1, FTW_DEPTH | FTW_PHYS);
+            (void)!host_copy_remove(record->dir, NULL);
         }
     }
 }
@@ -227,8 +214,7 @@ static int put_survivor(struct server_disks *disks,
         return server_files_describe(-EACCES, SURVIVOR, msg);
     }
     rc = has_survivor(disks, name) ? 0 : server_files_put_link(name, path, msg);
-    return rc == 0 ? server_files_describe(fd_sync_parent(path), path, msg)
-                   : rc;
+    return rc == 0 ? server_files_sync_name(path, msg) : rc;
 }
 
 int server_state_name_survivor(struct server_disks *disks,
