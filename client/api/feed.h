@@ -134,8 +134,8 @@ typedef int feed_event_cb(void *context, const struct feed_event *event);
  * tried again in later calls, which may also follow an error.
  *
  * If `visit` fails, the next call repeats the events of that change.
- * Errors: those of `visit`; -EOPNOTSUPP the cluster is below feature level 5;
- * -EACCES; -ESTALE the nodes belong to another cluster; -EPROTO; -ENOMEM */
+ * Errors: those of `visit`; -EACCES; -ESTALE the nodes belong to another
+ * cluster; -EPROTO; -ENOMEM */
 MUST_CHECK int feed_read(struct feed *feed,
                          int64_t deadline_ms,
                          feed_event_cb *visit,

@@ -1,6 +1,5 @@
 #include "client/bulk/bulk.h"
 
-#include "common/feature.h"
 #include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
@@ -30,8 +29,7 @@ void bulk_set_undo(struct client *client, bool is_undo)
 
 void bulk_ignore_flags(struct client *client)
 {
-    client->meta->ignores_flags =
-        bulk_has_level(client, FEATURE_LEVEL_COHERENCE);
+    client->meta->ignores_flags = true;
 }
 
 void bulk_set_stamp(struct client *client, uint32_t stamp)

@@ -5,7 +5,6 @@
 
 #include "cluster/meta/feed_record.h"
 #include "cluster/meta/ino.h"
-#include "common/feature.h"
 #include "common/file_flags.h"
 #include "common/op_flags.h"
 #include "proto/wire.h"
@@ -357,10 +356,7 @@ int bulk_remove(struct op_queue *queue,
     body.parent = name.parent;
     body.name = wire_text(name.name);
     body.directory = (flags & BULK_DIRECTORY) != 0;
-    if (queue->series != 0 &&
-        bulk_has_level(queue->client, FEATURE_LEVEL_COHERENCE)) {
-        body.series_ns = queue->series;
-    }
+    body.series_ns = queue->series;
     body.condition = ino != 0 ? &condition : NULL;
     return add(queue, name.parent, &body.base, flags);
 }

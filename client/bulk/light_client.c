@@ -228,8 +228,8 @@ static bool is_open(void *context, uint64_t ino)
     return false;
 }
 
-/* session_config.report. Without one, the cluster would take the command for a
- * mount of release 0.1, and refuse to move slots. */
+/* session_config.report. A node of 0.6.0 moves no slots while a session has
+ * none. */
 static Gabion__MountReport *report(void *context, uint64_t number)
 {
     struct client *client = context;

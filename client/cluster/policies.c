@@ -5,11 +5,10 @@
 #include "cluster/calls/routes.h"
 #include "cluster/map/cluster_classes.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 
-/* How long the cluster may take to learn the releases of all mounts. */
+/* How long a request is repeated that the cluster cannot decide yet. */
 #define ADMISSION_MS       15000
 #define ADMISSION_PAUSE_MS 200
 
@@ -114,9 +113,7 @@ int policies_admit(struct policies *policies,
 
     if (!cluster_classes_cover(map, policy) ||
         (policy_needs_classes(policy) && policy != policies->admitted) ||
-        policy_is_encrypted(policy) ||
-        (policy_is_compressed(policy) &&
-         map->feature_level < FEATURE_LEVEL_WHOLE_FILES)) {
+        policy_is_encrypted(policy)) {
         do {
             rc = request_admission(policies, map, policy, msg);
         } while (rc == -EAGAIN && backoff_wait(&backoff) == 0);

@@ -277,8 +277,7 @@ static int end_poll(struct feed *feed, struct feed_shard *shard)
     if (shard->n_failures++ == 0 && !shard->is_behind) {
         shard->asked_ms = clock_mono_ms(); /* it was held until now */
     }
-    rc = rc == -ENOSYS ? -EOPNOTSUPP : rc;
-    if (rc == -EOPNOTSUPP || rc == -EACCES || rc == -ESTALE || rc == -EPROTO) {
+    if (rc == -EACCES || rc == -ESTALE || rc == -EPROTO) {
         shard->due_ms = clock_mono_ms() + REFUSED_MS;
         return rc;
     }

@@ -111,10 +111,10 @@ MUST_CHECK int file_store_guard(struct file_store *store,
 
 /* Call before a lock can pass to another client: keep all promises, and commit
  * the data of all open files. Data that cannot be stored, or whose shard is
- * down, is left behind under its lease; below feature level 5 it becomes late.
- * That of the inode `flushed` (0: none) becomes late if the caller has failed
- * to flush it. Errors: those of file_store_commit() that
- * file_error_is_transient() matches; those of session_order_flush() */
+ * down, is left behind under its lease. That of the inode `flushed` (0: none)
+ * becomes late if the caller has failed to flush it. Errors: those of
+ * file_store_commit() that file_error_is_transient() matches; those of
+ * session_order_flush() */
 MUST_CHECK int file_store_hand_over(struct file_store *store, uint64_t flushed);
 
 /* Call file_flush() on the inode's file if file_close() has left it with
@@ -458,8 +458,8 @@ uint64_t file_store_expected_max(struct file_store *store);
 /* The next four are for a file that no other mount can access. Its changes are
  * pending like written data, and are committed with it. */
 
-/* As file_truncate() and file_allocate(). The shard must have feature level 2.
- * From level 6, all modes but ALLOCATE_PUNCH preallocate their range.
+/* As file_truncate() and file_allocate(). All modes but ALLOCATE_PUNCH
+ * preallocate their range.
  * Errors: -ERR_NEEDS_SHARD the file's size is not known, the change cannot be
  * promised, or it should free space at once; -EINVAL; those of file_write() */
 MUST_CHECK int file_defer_truncate(struct file *file, uint64_t size);

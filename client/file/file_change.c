@@ -9,8 +9,6 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "common/feature.h"
-
 #include "client/api/call_step.h"
 #include "client/api/snapshot_id.h"
 #include "client/file/file_impl.h"
@@ -361,15 +359,11 @@ int file_defer_allocate(struct file *file,
                         unsigned how)
 {
     bool extends = how == ALLOCATE_EXTEND || how == ALLOCATE_ZERO_EXTEND;
-    bool preallocates =
-        how != ALLOCATE_PUNCH &&
-        session_feature_level(file->store->config.session, file_shard(file)) >=
-            FEATURE_LEVEL_NARROW;
     const struct cut cut = {
         .from = offset,
         .to = removes_data(how) ? offset + length : offset,
         .size = extends ? offset + length : 0,
-        .preallocated_end = preallocates ? offset + length : 0,
+        .preallocated_end = how != ALLOCATE_PUNCH ? offset + length : 0,
         .is_punch = how == ALLOCATE_PUNCH,
     };
     int rc = check_allocate(offset, length, how);
@@ -424,9 +418,8 @@ static bool is_below_end(struct file *file, uint64_t offset)
            (file->view.attr.allocated > 0 && offset < file->view.attr.size);
 }
 
-/* Whether the range may contain data. Shared extents must not overwrite any:
- * a mount of 0.5.0 or earlier may have written the source, and have committed
- * it before it was durable. A copy is as safe as any other overwrite. */
+/* Whether the range may contain data. That is overwritten by a copy, because
+ * only a commit is checked against lost or refused promises (W2). */
 static bool may_have_data(struct file *file, uint64_t offset, uint64_t length)
 {
     uint64_t found = 0;

@@ -16,7 +16,6 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/thread/process.h"
 
 #include "client/file/file_conflict.h"
@@ -156,7 +155,7 @@ static bool has_room_locked(const struct file *file)
     uint32_t shard = file_shard(file);
 
     if (!session_promise(session, shard, size, false)) {
-        return session_feature_level(session, shard) < FEATURE_LEVEL_GRANTS;
+        return false;
     }
     session_promise_end(session, shard, size);
     return true;
@@ -231,20 +230,14 @@ int file_store_guard(struct file_store *store,
  * inline, which needs no storage nodes. Returns whether to flush the file. */
 static bool prepare_hand_over(struct file *file, uint64_t flushed)
 {
-    struct session *session = file->store->config.session;
-    bool is_leased = session_feature_level(session, file_shard(file)) >=
-                     FEATURE_LEVEL_COHERENCE; /* W6 */
-    bool is_down =
-        session_order_reach(session, file_shard(file)) == SESSION_IS_DOWN;
+    bool is_down = session_order_reach(file->store->config.session,
+                                       file_shard(file)) == SESSION_IS_DOWN;
     bool has_failed = file->ino == flushed && file_has_failed(file);
 
     if (file->promised == 0) {
         file->urgent_until_ms = clock_mono_ms() + FILE_HAND_OVER_MS;
     }
-    if (!is_leased) {
-        file_store_disowned(file->store, file->ino);
-    }
-    if (has_failed || (is_down && !is_leased)) {
+    if (has_failed) {
         file_set_late(file);
     }
     return !is_down && !has_failed;
@@ -418,15 +411,11 @@ void file_store_disowned(struct file_store *store, uint64_t ino)
     }
 }
 
+/* Data that is not promised keeps its lease (W6). */
 void file_left_behind_locked(struct file *file)
 {
-    bool keeps_lease =
-        file->promised == 0 &&
-        session_feature_level(file->store->config.session, file_shard(file)) >=
-            FEATURE_LEVEL_COHERENCE; /* W6 */
-
     if (file->active.is_exclusive || file->flushing.is_exclusive ||
-        (file->is_left_dirty && !keeps_lease)) {
+        (file->is_left_dirty && file->promised > 0)) {
         file_set_late_locked(file);
     }
 }

@@ -2,8 +2,6 @@
 #include <errno.h>
 #include <sys/param.h>
 
-#include "common/feature.h"
-
 #include "client/data/log_env.h"
 #include "client/file/flush_impl.h"
 
@@ -65,16 +63,12 @@ static int pack_object(struct flush *flush, struct flush_object *object)
 
 /* A pack must not become garbage between the commits of one message, or the
  * shard would refuse the later ones after the removals that follow their data.
- * So a file with a commit of its own is packed only if it stays, and only if
- * the shard would refuse such a commit, as after a lost message. */
+ * So a file with a commit of its own is packed only if it stays. */
 static bool may_pack(const struct flush *flush, const struct flush_item *item)
 {
     return !file_has_failed(item->file) &&
            (item->op_position == flush->op_position ||
-            (!file_is_removed(item->file) &&
-             session_feature_level(flush->store->config.session,
-                                   file_shard(item->file)) >=
-                 FEATURE_LEVEL_NARROW));
+            !file_is_removed(item->file));
 }
 
 /* Inline data is written several times on each replica of its shard, and is

@@ -366,20 +366,19 @@ static int recalled(void *context, uint64_t ino)
 
 static int open_leases(struct client *client)
 {
-    const struct leases_config config = {
-        .meta = client->meta,
-        .session = client->session,
-        .inodes = client->inodes,
-        .ledger = client->config.ledger,
-        .files = client->files,
-        .names = client->names,
-        .root = client->root,
-        .feature_level = client->map->feature_level,
-        .writeback_ms = client->config.writeback_ms,
-        .is_for_writes_only = !client_has_leases(client),
-        .recalled = recalled,
-        .context = client
-    };
+    const struct leases_config config = { .meta = client->meta,
+                                          .session = client->session,
+                                          .inodes = client->inodes,
+                                          .ledger = client->config.ledger,
+                                          .files = client->files,
+                                          .names = client->names,
+                                          .root = client->root,
+                                          .writeback_ms =
+                                              client->config.writeback_ms,
+                                          .is_for_writes_only =
+                                              !client_has_leases(client),
+                                          .recalled = recalled,
+                                          .context = client };
     bool buffers_writes =
         !client->config.sync_data && !client->config.whole_files_only;
 

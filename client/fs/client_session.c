@@ -10,7 +10,6 @@
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/container.h"
-#include "common/feature.h"
 #include "proto/wire.h"
 
 #include "client/api/fs_known.h"
@@ -454,11 +453,6 @@ static void qualify(void *context, Gabion__Op *op)
     const struct client *client = context;
 
     op->feed_flags |= client->config.is_command ? FEED_OP_OF_COMMAND : 0;
-    if (op->feed_flags != 0 &&
-        (client->watch == NULL ||
-         !map_watch_has_level(client->watch, FEATURE_LEVEL_TRUE_EVENTS))) {
-        op->feed_flags = 0;
-    }
 }
 
 /* session_config.arrived */

@@ -248,7 +248,7 @@ static bool begin_local_cut(struct client *client,
     uint64_t ino = inode_number(inode);
     Gabion__Attr attr;
 
-    if (!leases_cover_files(client->leases, ino) ||
+    if (!leases_cover_files(client->leases) ||
         !leases_acquire_inode(client->leases, ino) ||
         !inode_begin_owned(inode)) {
         return false;

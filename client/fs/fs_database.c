@@ -76,9 +76,7 @@ int fs_database_check_holder(const struct fs_file *handle,
     return -ENOLCK;
 }
 
-/* A shard reports only one holder, and up to release 0.4.0 one on this mount
- * may hide others. SQLite then gets the additional error -EBUSY, and tries
- * again. LMDB would fail instead, so it is admitted. */
+/* A shard reports only one holder, but prefers that of another mount. */
 static int check_alone(struct fs_file *handle, Gabion__LockFile lock)
 {
     Gabion__LockFile found;
@@ -87,13 +85,7 @@ static int check_alone(struct fs_file *handle, Gabion__LockFile lock)
     lock.type = FILE_LOCK_EXCLUSIVE;
     lock.waits = false; /* a queued request would look like another mount */
     rc = file_locks_find(handle->client->locks, &lock, &found, NULL);
-    if (rc == 0) {
-        rc = fs_database_check_holder(handle, &found);
-    }
-    return rc == 0 && found.type != FILE_LOCK_NONE &&
-                   lock.first == WAL_PRESENCE_BYTE
-               ? -EBUSY
-               : rc;
+    return rc != 0 ? rc : fs_database_check_holder(handle, &found);
 }
 
 int fs_database_admit(struct fs_file *handle, const Gabion__LockFile *lock)

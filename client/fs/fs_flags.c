@@ -2,12 +2,11 @@
  * checks them where it would otherwise buffer a change that the shard refuses.
  */
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/thread/backoff.h"
 
 #include "client/fs/fs_impl.h"
 
-/* The wait outlasts an announcement of writes (GetAttrRequest). */
+/* How long a change of flags is repeated while the inode is leased. */
 #define BUSY_MS       10000
 #define BUSY_PAUSE_MS 20
 
@@ -152,10 +151,7 @@ int fs_set_flags(const struct fs_caller *caller, uint64_t ino, uint32_t flags)
         body.ino = ino;
         body.flags_mask = attr.file_flags ^ flags;
         body.file_flags = flags;
-        /* A node of an older release would ignore these fields. */
-        rc = map_watch_has_level(client->watch, FEATURE_LEVEL_COHERENCE)
-                 ? check_change(caller, &body)
-                 : -EOPNOTSUPP;
+        rc = check_change(caller, &body);
         rc = rc != 0 ? rc : submit_flags(client, inode, &body);
         fs_cache_invalidate_attr(client, ino); /* for the ctime */
     }

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 
 #include "client/fs/fs_copy.h"
 #include "client/fs/fs_impl.h"
@@ -284,22 +283,14 @@ int fs_write(const struct fs_caller *caller,
 
 /* ------------------------------------------------------------------ ranges */
 
-/* The result is 0 if there is nothing to do, because the mode only preallocates
- * and the shard does not record that yet. Errors: -EOPNOTSUPP */
-static int allocate_how(const struct fs_file *handle, int mode)
+/* Errors: -EOPNOTSUPP */
+static int allocate_how(int mode)
 {
-    struct client *client = handle->client;
-    uint32_t shard =
-        meta_client_shard(client->meta, inode_number(handle->inode));
-
     switch (mode) {
     case 0:
         return ALLOCATE_EXTEND;
     case FALLOC_FL_KEEP_SIZE:
-        return session_feature_level(client->session, shard) >=
-                       FEATURE_LEVEL_NARROW
-                   ? ALLOCATE_KEEP
-                   : 0;
+        return ALLOCATE_KEEP;
     case FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE:
         return ALLOCATE_PUNCH;
     case FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE:
@@ -318,7 +309,7 @@ int fs_fallocate(const struct fs_caller *caller,
                  uint64_t length)
 {
     struct fs_reservation reservation = { .is_claimed = false };
-    int how = allocate_how(file, mode);
+    int how = allocate_how(mode);
     int rc = fs_is_writable(file) ? fs_change_begin_open(file, false) : -EBADF;
 
     if (rc != 0) {
@@ -338,7 +329,7 @@ int fs_fallocate(const struct fs_caller *caller,
     if (rc == 0) {
         rc = fs_drop_privileges_by_user(caller, file->inode);
     }
-    if (rc == 0 && how != 0) {
+    if (rc == 0) {
         rc = fs_allocate_data(file, offset, length, (unsigned)how);
         rc = sync_if_mirrored(file, rc);
     }

@@ -7,9 +7,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "cluster/meta/root_only.h"
-#include "cluster/meta/trash_series.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "proto/wire.h"
 
 #include "client/fs/fs_confined.h"
@@ -123,15 +121,6 @@ static void put_new(struct inode *inode, uint32_t mode)
     }
 }
 
-static int check_draft_level(struct client *client)
-{
-    return session_feature_level(client->session, 0) >=
-                       FEATURE_LEVEL_COHERENCE ||
-                   map_watch_has_level(client->watch, FEATURE_LEVEL_COHERENCE)
-               ? 0
-               : -EOPNOTSUPP;
-}
-
 static int create_draft(struct client *client,
                         Gabion__Op *op,
                         struct inode *inode,
@@ -197,7 +186,7 @@ static int create_inode(const struct fs_caller *caller,
     struct client *client = caller->client;
     Gabion__Op op = session_op(&body->base);
     struct quota_charge charge = { 0 };
-    int rc = body->is_draft ? check_draft_level(client) : fs_check_name(name);
+    int rc = body->is_draft ? 0 : fs_check_name(name);
 
     assert(!body->is_draft || (S_ISREG(body->mode) && name[0] == '\0'));
     if (rc == 0) {
@@ -431,8 +420,7 @@ static int link_draft(struct client *client,
     bool defers = inode_end_draft(inode);
     uint64_t version = 0;
     struct file *file;
-    int rc =
-        check_draft_level(client) == 0 ? inode_open(inode, &file) : -ENOENT;
+    int rc = inode_open(inode, &file);
 
     if (rc != 0) {
         return rc;
@@ -608,15 +596,9 @@ static int remove_name(struct client *client,
     body.parent = parent;
     body.name = wire_text(name);
     body.directory = is_directory;
-    if (session_has_trash(client->session) &&
-        session_feature_level(client->session, 0) >=
-            FEATURE_LEVEL_TRASH_SERIES) {
+    if (session_has_trash(client->session)) {
         body.series_ns =
             removal_series_extend(&client->removals, pid, clock_real_ns());
-        if (session_feature_level(client->session, 0) <
-            FEATURE_LEVEL_COHERENCE) {
-            body.series_ns = trash_series_began_ns(body.series_ns);
-        }
     }
     if (!is_directory) {
         rename_guard_note_removal(client->renames, parent, name);

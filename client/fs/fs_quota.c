@@ -2,7 +2,6 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 
 #include "client/fs/fs_impl.h"
 #include "client/fs/fs_reserved.h"
@@ -12,11 +11,6 @@
 /* This many xattrs with values of this size never count. */
 #define SMALL_XATTR_SIZE 512u
 #define SMALL_XATTRS     (QUOTA_XATTRS_FREE / (SMALL_XATTR_SIZE + NAME_LENGTH_MAX))
-
-static bool has_full_usage(struct client *client)
-{
-    return map_watch_has_level(client->watch, FEATURE_LEVEL_FULL_USAGE);
-}
 
 int fs_charge_create(struct client *client,
                      const Gabion__Create *body,
@@ -164,7 +158,7 @@ int fs_charge_xattr(struct client *client,
     Gabion__Attr attr;
     int rc;
 
-    if (!session_has_quotas(client->session) || !has_full_usage(client)) {
+    if (!session_has_quotas(client->session)) {
         return 0;
     }
     rc = fs_stale_if_missing(fs_attr_pending(client, body->ino, &attr));
@@ -193,7 +187,7 @@ static int charge_arrival(struct client *client,
                           struct quota_arrival *arrival)
 {
     struct quota_amount amount = { 0, 0 };
-    bool has_links = has_full_usage(client) && (is_link || attr->nlink > 1);
+    bool has_links = is_link || attr->nlink > 1;
     int rc = 0;
 
     if (S_ISDIR(attr->mode)) {

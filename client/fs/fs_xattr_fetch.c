@@ -78,9 +78,7 @@ int fs_xattr_prefetch(struct client *client, struct inode *inode)
                            .inodes = { inode } };
     int rc;
 
-    /* At a lower feature level, the node may ignore `also`. */
-    if (!inode_lacks_xattrs(inode) ||
-        !leases_cover_files(client->leases, batch.inos[0])) {
+    if (!inode_lacks_xattrs(inode) || !leases_cover_files(client->leases)) {
         return 0;
     }
     add_siblings(client, &batch);

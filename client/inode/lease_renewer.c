@@ -7,7 +7,6 @@
 
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
@@ -171,8 +170,6 @@ static bool suspend_locked(struct watch *watch)
     struct lease_renewer *renewer = watch->renewer;
     struct session *session = begin_use_locked(renewer);
     bool may_idle = session != NULL &&
-                    session_feature_level(session, watch->shard) >=
-                        FEATURE_LEVEL_WHOLE_FILES &&
                     !renewer->config.has_exclusive(renewer->config.context,
                                                    watch->shard); /* L6 */
 

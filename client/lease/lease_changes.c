@@ -5,7 +5,6 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/file_flags.h"
 #include "common/op_flags.h"
 
@@ -57,10 +56,7 @@ static bool knows_flags(const struct leases *leases, uint64_t ino)
     bool is_covered = inode != NULL && inode_cover(inode) == INODE_COVERED;
 
     inode_put(inode);
-    return is_covered ||
-           session_feature_level(leases->config.session,
-                                 meta_client_shard(leases->config.meta, ino)) <
-               FEATURE_LEVEL_COHERENCE;
+    return is_covered;
 }
 
 /* Whether only the shard can take a name from the file: other mounts may be
@@ -173,7 +169,6 @@ static bool may_replace(const struct leases *leases,
                         const Gabion__Rename *rename,
                         const struct rename_ends *ends)
 {
-    uint32_t shard = meta_client_shard(leases->config.meta, rename->parent);
     bool may = ends->moved.ino == rename->ino &&
                ends->victim.ino != rename->ino && !S_ISDIR(ends->moved.type) &&
                !S_ISDIR(ends->victim.type) &&
@@ -183,8 +178,7 @@ static bool may_replace(const struct leases *leases,
         may = session_last_deferred_on(leases->config.session, rename->ino,
                                        UINT64_MAX) == 0;
     }
-    return may && session_feature_level(leases->config.session, shard) >=
-                      FEATURE_LEVEL_WHOLE_FILES;
+    return may;
 }
 
 /* Resolve the names. An existing name is replaced only if `rename->ino` is set.

@@ -24,7 +24,6 @@ void leases_note_uncovered(struct leases *leases, uint64_t ino)
 
     if (!file_store_has_buffered(store, ino) ||
         file_store_has_promise(store, ino) ||
-        !leases_cover_writes(leases, ino) ||
         add(&leases->uncovered, ino) != 0) {
         file_store_disowned(store, ino);
     }

@@ -78,7 +78,6 @@ static int create_draft(struct leases *leases,
     int rc;
 
     if (!name_cache_is_leased(leases->config.names, body->parent) ||
-        !leases_cover_writes(leases, body->parent) ||
         lease_own_attr(leases, body->parent, &parent) != 0 ||
         get_default_acl(leases, body->parent, &acl) != 0) {
         return -ERR_NEEDS_SHARD;
@@ -120,9 +119,6 @@ static int create_named(struct leases *leases,
         return rc;
     }
     initial_attr(body, &parent, op.now_ns, ret_attr);
-    if (!leases_cover_writes(leases, body->ino)) { /* below feature level 5 */
-        ret_attr->birth_ns = 0;
-    }
     rc = name_cache_put(leases->config.names, body->parent, name, what);
     if (rc == 0 && S_ISDIR(body->mode)) {
         rc = name_cache_lease(leases->config.names, body->ino, 0, 0);

@@ -12,7 +12,6 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/root_only.h"
 #include "cluster/meta/session_number.h"
-#include "common/feature.h"
 
 #include "client/lease/leases_internal.h"
 #include "client/name/name_predict.h"
@@ -44,12 +43,9 @@ bool lease_can_defer(const struct leases *leases,
         return true;
     }
     for (size_t i = 0; can && i < n_inos; i++) {
-        uint32_t shard = meta_client_shard(leases->config.meta, inos[i]);
         Gabion__Attr attr;
 
         can = ino_realm(inos[i]) == ino_realm(inos[0]) &&
-              session_feature_level(leases->config.session, shard) >=
-                  FEATURE_LEVEL_WHOLE_FILES &&
               (name_cache_is_leased(leases->config.names, inos[i]) ||
                lease_own_attr(leases, inos[i], &attr) == 0);
     }

@@ -58,8 +58,7 @@ void leases_load_files(struct leases *leases, const Gabion__SavedMount *saved)
     for (size_t i = 0; leases != NULL && i < saved->n_file; i++) {
         const Gabion__SavedFile *file = saved->file[i];
 
-        if (file_store_has_promise(leases->config.files, file->ino) ||
-            !leases_cover_writes(leases, file->ino)) {
+        if (file_store_has_promise(leases->config.files, file->ino)) {
             file_store_disowned(leases->config.files, file->ino);
         } else if (!has_own_lease(saved, file->ino)) {
             leases_note_uncovered(leases, file->ino);

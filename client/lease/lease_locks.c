@@ -69,16 +69,14 @@ static bool is_private(const struct leases *leases, uint64_t ino)
 
 void leases_acquire_for_lock(struct leases *leases, uint64_t ino)
 {
-    if (leases != NULL && leases_cover_writes(leases, ino) &&
-        !lease_is_contended(leases, ino)) {
+    if (leases != NULL && !lease_is_contended(leases, ino)) {
         (void)leases_acquire_inode(leases, ino);
     }
 }
 
 bool leases_exclude_locks(struct leases *leases, uint64_t ino)
 {
-    return leases != NULL && is_private(leases, ino) &&
-           leases_cover_writes(leases, ino);
+    return leases != NULL && is_private(leases, ino);
 }
 
 /* Either this finds the file disowned, or next_exposed() finds it listed. */

@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/file_flags.h"
 #include "common/hash_table.h"
 #include "common/thread/backoff.h"
@@ -288,12 +287,9 @@ void leases_note_new(struct leases *leases, uint64_t directory)
 
 /* -------------------------------------------------------------------- files */
 
-bool leases_cover_files(struct leases *leases, uint64_t ino)
+bool leases_cover_files(const struct leases *leases)
 {
-    return leases != NULL && !leases->config.is_for_writes_only &&
-           session_feature_level(leases->config.session,
-                                 meta_client_shard(leases->config.meta, ino)) >=
-               FEATURE_LEVEL_WHOLE_FILES;
+    return leases != NULL && !leases->config.is_for_writes_only;
 }
 
 void lease_note_file_change(struct leases *leases, uint64_t ino)
@@ -326,7 +322,7 @@ bool leases_acquire_inode(struct leases *leases, uint64_t ino)
                take_directory(leases, ino, UNCONTENDED);
     }
     if (!info.is_owned &&
-        (run_length < RUN_FILES || !leases_cover_files(leases, ino) ||
+        (run_length < RUN_FILES || !leases_cover_files(leases) ||
          info.mode == 0 ||
          !take(leases, &wish, get_contention(leases, ino, true)))) {
         return false;

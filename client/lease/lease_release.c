@@ -90,11 +90,7 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
         if (name_cache_is_leased(config->names, ino)) {
             batch->leases[i]->kind = LEASE_DIRECTORY; /* if adding it failed */
         }
-        if (leases_cover_writes(leases, ino)) {
-            leases_disown_locked(leases, ino); /* see must_keep() */
-        } else {
-            leases_forget_locked(leases, ino);
-        }
+        leases_disown_locked(leases, ino); /* see must_keep() */
     }
     (void)pthread_mutex_unlock(&leases->change_lock);
     until_ms = clock_mono_ms() + WRITES_MS;
@@ -108,8 +104,7 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
 /* Data that the flush has left behind keeps the leases of its file (W6). */
 static bool must_keep(struct leases *leases, uint64_t ino)
 {
-    return leases_cover_writes(leases, ino) &&
-           file_store_has_buffered(leases->config.files, ino);
+    return file_store_has_buffered(leases->config.files, ino);
 }
 
 /* Return the leases of the files whose locks stay leased, or of all other

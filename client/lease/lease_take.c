@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "proto/stubs.pb-c.h"
 
 #include "client/inode/file_meta.h"
@@ -283,21 +282,13 @@ static int take_in_turn(struct leases *leases, const struct lease_wish *wish)
     return rc != 0 ? rc : try_take(leases, wish);
 }
 
-/* Nodes of earlier releases would not send the recalls. */
-static bool is_supported(const struct leases *leases)
-{
-    return leases->config.feature_level >= FEATURE_LEVEL_GRANTS ||
-           session_feature_level(leases->config.session, 0) >=
-               FEATURE_LEVEL_GRANTS;
-}
-
 int lease_take(struct leases *leases,
                const struct lease_wish *wish,
                bool is_contended)
 {
     int rc;
 
-    if (leases->config.is_for_writes_only || !is_supported(leases)) {
+    if (leases->config.is_for_writes_only) {
         return -EAGAIN;
     }
     rc = is_contended ? -EBUSY : try_take(leases, wish);

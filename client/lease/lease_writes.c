@@ -8,17 +8,7 @@
 
 #include <assert.h>
 
-#include "common/feature.h"
-
 #include "client/lease/leases_internal.h"
-
-bool leases_cover_writes(struct leases *leases, uint64_t ino)
-{
-    return leases->config.feature_level >= FEATURE_LEVEL_COHERENCE ||
-           session_feature_level(leases->config.session,
-                                 meta_client_shard(leases->config.meta, ino)) >=
-               FEATURE_LEVEL_COHERENCE;
-}
 
 /* The session whose range leases count, or 0. */
 static uint64_t valid_session(const struct leases *leases)
@@ -78,7 +68,7 @@ int leases_begin_write(struct leases *leases, struct leased_write *write)
 
     assert(byte_set_is_valid(write->bytes));
     write->cover = WRITE_UNLEASED;
-    if (leases == NULL || !leases_cover_writes(leases, ino)) {
+    if (leases == NULL) {
         return 0;
     }
     wanted = predict(leases, write);
@@ -109,7 +99,6 @@ bool leases_may_buffer(struct leases *leases, const struct leased_write *write)
 
     return leases != NULL &&
            (inode_info(write->inode).is_owned ||
-            !leases_cover_writes(leases, ino) ||
             lease_table_covers(leases->table, ino, valid_session(leases),
                                write->bytes));
 }

@@ -39,7 +39,6 @@ struct leases_config {
     struct file_store *files;
     struct name_cache *names;
     uint64_t root;           /* inode of the mounted directory */
-    uint32_t feature_level;  /* that the cluster has at least */
     int64_t writeback_ms;    /* maximum time that a change stays local */
     bool is_for_writes_only; /* take no leases but range leases */
     /* Called before a recalled lease is released, to send any other local state
@@ -130,8 +129,8 @@ void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc);
 
 /* ------------------------------------------------------------------ inodes */
 
-/* Whether the inode's shard supports file leases, and commits that truncate. */
-bool leases_cover_files(struct leases *leases, uint64_t ino);
+/* Whether the client takes file leases. */
+bool leases_cover_files(const struct leases *leases);
 
 /* Call before changing an existing inode, with no lock held. During a run of
  * such changes, this takes the file lease of a non-directory, and those of its

@@ -256,11 +256,6 @@ MUST_CHECK int lease_acquire_range(struct leases *leases,
                                    struct byte_set bytes,
                                    int64_t deadline_ms);
 
-/* lease_writes.c ---------------------------------------------------------- */
-
-/* Whether the inode's shard has range leases, so that W6 applies. */
-bool leases_cover_writes(struct leases *leases, uint64_t ino);
-
 /* lease_take.c ------------------------------------------------------------ */
 
 struct lease_wish {

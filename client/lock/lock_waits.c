@@ -7,7 +7,6 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/container.h"
-#include "common/feature.h"
 #include "common/thread/backoff.h"
 
 #include "client/lock/file_locks_internal.h"
@@ -15,8 +14,8 @@
 /* Interval between checks for cancelled waits. */
 #define TICK_MS 50
 
-/* Delay between attempts that nothing would wake, as below
- * FEATURE_LEVEL_LOCK_QUEUE. It doubles up to the maximum. */
+/* Delay between attempts that nothing would wake. It doubles up to the maximum.
+ */
 #define PAUSE_MS_MIN 2
 #define PAUSE_MS_MAX 250
 
@@ -193,7 +192,7 @@ static void end_wait_locked(struct file_locks *locks,
 
     (void)leased_locks_find_locked(locks, ino); /* a recall may be queuing it */
     TAILQ_REMOVE(&locks->waits, wait, link);
-    if (wait->is_queued && wait->lock.waits &&
+    if (wait->is_queued &&
         ARRAY_GROW(&locks->abandoned, locks->n_abandoned) == 0) {
         locks->abandoned[locks->n_abandoned++] = wait->lock;
     } else {
@@ -297,10 +296,7 @@ void file_locks_stop(struct file_locks *locks)
 
 void file_locks_wait(struct file_locks *locks, struct file_lock_wait *wait)
 {
-    uint32_t shard = meta_client_shard(locks->config.meta, wait->lock.ino);
-
-    wait->lock.waits = session_feature_level(locks->config.session, shard) >=
-                       FEATURE_LEVEL_LOCK_QUEUE;
+    wait->lock.waits = true;
     wait->watched = 0;
     wait->is_queued = false;
     wait->due_ms = 0;

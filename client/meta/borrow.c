@@ -6,7 +6,6 @@
 
 #include "cluster/meta/object_info.h"
 #include "cluster/validate/validate.h"
-#include "common/feature.h"
 
 #include "client/meta/session_impl.h"
 
@@ -229,13 +228,10 @@ int borrow_extents(struct meta_client *meta,
                    Gabion__Clone *op,
                    struct borrow **ret_borrow)
 {
-    uint32_t level =
-        session_feature_level(session, meta_client_shard(meta, op->ino));
     Gabion__InspectReply *reply = NULL;
     int rc;
 
-    /* An older leader would put the unknown field into its log. */
-    if (op->length < BORROW_LENGTH_MIN || level < FEATURE_LEVEL_WHOLE_FILES) {
+    if (op->length < BORROW_LENGTH_MIN) {
         return -EOPNOTSUPP;
     }
     rc = read_source(meta, op, &reply);

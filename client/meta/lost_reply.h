@@ -12,10 +12,10 @@
  * 2. When the session expires, the shard turns the results into receipts
  *    (meta_receipt.h), from which it answers the probes for commits and
  *    deferred ops.
- * 3. Otherwise, and below feature level 4, an op is sent again only with
- *    conditions under which it destroys nothing, and the failure of the second
- *    attempt may show that the first has succeeded. For a commit, the shard's
- *    record of the file's last writer decides (client/file/file_state.c). */
+ * 3. Otherwise an op is sent again only with conditions under which it destroys
+ *    nothing, and the failure of the second attempt may show that the first has
+ *    succeeded. For a commit, the shard's record of the file's last writer
+ *    decides (client/file/file_state.c). */
 #pragma once
 
 #include <stdint.h>

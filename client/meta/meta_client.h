@@ -159,8 +159,7 @@ bool meta_client_attr_is_partial(const struct meta_client *client,
                                  const Gabion__Attr *attr);
 
 /* Read at most `limit` entries whose cookies are above `after`. Entries for
- * inodes in other shards have no attributes. Older nodes do not return the
- * directory's own attributes. */
+ * inodes in other shards have no attributes. */
 MUST_CHECK int meta_client_read_dir(struct meta_client *client,
                                     const Gabion__ReadDirRequest *query,
                                     Gabion__ReadDirReply **ret_reply);
@@ -224,7 +223,7 @@ int meta_client_count_shards(struct meta_client *client,
 /* A heartbeat to one shard. */
 struct meta_heartbeat {
     Gabion__HeartbeatRequest request; /* filled in, except `cluster` */
-    bool may_combine; /* the shard's leader is known to have NodeHeartbeat */
+    bool may_combine; /* the shard's presumed leader has replied last time */
     int rc;           /* result; -ESTALE: session expired */
     Gabion__HeartbeatReply *reply; /* result, owned: NULL after an error */
 };
@@ -238,7 +237,7 @@ void meta_client_heartbeat(struct meta_client *client,
                            int64_t deadline_ms);
 
 /* Send a PackFileRequest, and wait a few seconds at most. Additional errors:
- * -EBUSY, -ERR_SLOT_MOVED; -ENOSYS the node is of an earlier release */
+ * -EBUSY, -ERR_SLOT_MOVED */
 MUST_CHECK int meta_client_pack_file(struct meta_client *client,
                                      uint64_t ino,
                                      uint64_t end);

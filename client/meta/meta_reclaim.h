@@ -15,7 +15,7 @@ struct meta_outlook {
 /* Have all shards collect their garbage. Unless `wanted` is 0 or a shard is
  * cleaning already, have the one with the best object begin. Only one does,
  * because each copy takes room until it is complete. Shards that do not reply
- * within seconds, or are of an earlier release, are left out. */
+ * within seconds are left out. */
 struct meta_outlook meta_reclaim(struct meta_client *client,
                                  uint32_t disk_class,
                                  uint64_t wanted);

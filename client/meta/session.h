@@ -166,8 +166,8 @@ int64_t session_alive_until(struct session *session);
  * heartbeat; 0 if the session is not attached to the shard. */
 uint32_t session_n_writers(struct session *session, uint32_t shard);
 
-/* A feature level (common/feature.h) whose ops the shard is known to accept, as
- * of the last heartbeat. An op must not be deferred without that. */
+/* The shard's feature level (common/feature.h) at the last heartbeat, or 0
+ * before the first. Ops of a level above the floor need this check. */
 uint32_t session_feature_level(struct session *session, uint32_t shard);
 
 /* Whether the cluster had quotas at the last heartbeat to shard 0. This sends
@@ -250,9 +250,9 @@ uint64_t session_awaiting(struct session *session,
                           uint64_t version);
 
 /* Record at the shard that the session `number` has become idle there, or that
- * it no longer is (Idleness in metadata.proto). Needs feature level 2. Waits a
- * few seconds at most. After an error the op may have been applied, but never
- * later than that of the next call.
+ * it no longer is (Idleness in metadata.proto). Waits a few seconds at most.
+ * After an error the op may have been applied, but never later than that of the
+ * next call.
  * Errors: those of meta_client_submit(); -EIO the session has been replaced */
 MUST_CHECK int session_set_idle(struct session *session,
                                 uint32_t shard,

@@ -23,9 +23,7 @@
 /* ----------------------------------------- opening and attaching a session */
 
 /* Open the session at the shard, with its first op there. If `number` is 0, the
- * shard assigns one, and recognizes a repeated request by its nonce. Below
- * feature level 2, an attempt whose reply is lost leaves a session that soon
- * expires. */
+ * shard assigns one, and recognizes a repeated request by its nonce. */
 static int submit_open(struct session *session,
                        uint32_t index,
                        uint64_t number,

@@ -197,7 +197,7 @@ static void set_next_beat(struct session *session,
         }
         shard->alive_until_ms = session_valid_until(shard, sent_ms);
         shard->feature_level = beat->reply->feature_level;
-        session_take_grant_locked(shard, beat->reply->grant);
+        shard->grant = beat->reply->grant;
         session_note_feed_locked(session, shard, beat->reply->has_feed);
         session->has_trash = beat->request.shard == 0
                                  ? beat->reply->has_trash
@@ -248,12 +248,12 @@ static void end_beat(const struct session *session,
                      struct session_shard *shard,
                      Gabion__HeartbeatReply *reply)
 {
-    shard->may_combine = reply != NULL && reply->map_version != 0;
+    shard->may_combine = reply != NULL;
     shard->wants_known = reply != NULL && reply->wants_known;
     if (reply == NULL) {
         return;
     }
-    if (reply->map_version != 0 && session->config.map_seen != NULL) {
+    if (session->config.map_seen != NULL) {
         session->config.map_seen(session->config.context, reply->map_version);
     }
     if (reply->has_recalls && session->config.reading != NULL) {

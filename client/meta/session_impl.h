@@ -157,7 +157,6 @@ struct deferred {
     uint64_t number;                        /* of the session */
     size_t n_seen REBUILT; /* of Op.seen, which only a late op sends */
     enum deferred_past past;
-    bool gets_receipt;       /* it was deferred at FEATURE_LEVEL_RECEIPTS */
     bool has_conflict_name;  /* see session_rename_conflict() */
     bool may_await REBUILT;  /* a commit may have to be put before it */
     bool has_data TRANSIENT; /* after a refusal, its file's commit was found */
@@ -415,9 +414,6 @@ void session_order_note_beat_locked(struct session_shard *shard,
 MUST_CHECK int session_call(struct session *session,
                             struct meta_submission *submission,
                             Gabion__SubmitReply **ret_reply);
-
-/* Record the grant in a reply of the shard. */
-void session_take_grant_locked(struct session_shard *shard, uint64_t grant);
 
 /* session_promise() for an op that is about to join the shard's queue, and
  * session_promise_end(). */

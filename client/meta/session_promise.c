@@ -9,7 +9,6 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 
 #include "client/ledger/ledger_journal.h"
 #include "client/meta/session_impl.h"
@@ -17,14 +16,6 @@
 #include "client/meta/unsaved.h"
 
 /* ------------------------------------------------------------------ grants */
-
-void session_take_grant_locked(struct session_shard *shard, uint64_t grant)
-{
-    shard->grant = grant;
-    if (grant > 0) {
-        shard->feature_level = MAX(shard->feature_level, FEATURE_LEVEL_GRANTS);
-    }
-}
 
 /* The pauses of the mount that one submission outlasts. */
 #define WAKES_MAX 8u
@@ -70,7 +61,7 @@ int session_call(struct session *session,
         struct session_shard *shard = &session->shards[submission->shard];
 
         LOCK_GUARD(&session->lock);
-        session_take_grant_locked(shard, rc == 0 ? (*ret_reply)->grant : 0);
+        shard->grant = rc == 0 ? (*ret_reply)->grant : 0;
         if (rc == 0) {
             session_note_feed_locked(session, shard, (*ret_reply)->has_feed);
         }
@@ -101,8 +92,7 @@ static bool promise_locked(struct session *session,
                            uint64_t size,
                            bool destroys)
 {
-    if (shard->feature_level < FEATURE_LEVEL_GRANTS ||
-        !is_granted_locked(session, shard, size) ||
+    if (!is_granted_locked(session, shard, size) ||
         session_queue_is_stuck_locked(shard) ||
         (destroys && is_protecting_locked(session)) ||
         !ledger_may_promise(session->ledger)) {
@@ -172,9 +162,6 @@ bool session_promise_op_locked(struct session *session,
         return false;
     }
     op->is_granted = true;
-    deferred->gets_receipt = /* the shard's own level may not be known yet */
-        MAX(shard->feature_level, session->shards[0].feature_level) >=
-        FEATURE_LEVEL_RECEIPTS;
     deferred->promised =
         holds_data(op) || op->body_case == GABION__OP__BODY_SET_XATTR
             ? SESSION_PROMISE_BYTES + deferred->size

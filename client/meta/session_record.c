@@ -173,7 +173,6 @@ void session_record_op_locked(struct session *session,
     saved.shard = deferred->shards;
     saved.n_shard = deferred->n_shards;
     saved.past = deferred->past;
-    saved.gets_receipt = deferred->gets_receipt;
     saved.has_conflict_name = deferred->has_conflict_name;
     saved.is_cancelled = deferred->is_cancelled;
     saved.promised = deferred->promised;
@@ -224,7 +223,6 @@ int session_load_op(struct session *session, const Gabion__SavedOp *saved)
         deferred->shards[deferred->n_shards++] = saved->shard[i];
     }
     deferred->past = saved->past;
-    deferred->gets_receipt = saved->gets_receipt;
     deferred->has_conflict_name = saved->has_conflict_name;
     deferred->is_cancelled = saved->is_cancelled;
     deferred->promised = saved->promised;

@@ -83,14 +83,14 @@ static void take_over(struct deferred *deferred, uint64_t number)
     }
 }
 
-/* The next op from `deferred` on that was sent under the lost session `number`
- * and can be probed; or NULL. With 0, under any lost session. */
+/* The next deferred op from `deferred` on that was sent under the lost session
+ * `number`, or NULL. With 0, under any lost session. */
 static struct deferred *next_in_doubt_locked(const struct session *session,
                                              struct deferred *deferred,
                                              uint64_t number)
 {
     while (deferred != NULL &&
-           (!deferred->gets_receipt || deferred->op->sequence == 0 ||
+           (deferred->result != NULL || deferred->op->sequence == 0 ||
             deferred->number == session->number ||
             (number != 0 && deferred->number != number))) {
         deferred = TAILQ_NEXT(deferred, link);

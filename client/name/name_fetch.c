@@ -450,10 +450,7 @@ static int probe(struct name_cache *cache,
                                               reply->attr->ino, query->stamp));
     if (is_valid && !exists && rc == 0) {
         name_dir_add_range(cache, dir, query->name, reply);
-        /* A node that sends no filters leaves the job to pages. */
-        dir->usage.n_misses -=
-            dir->usage.n_misses > 0 &&
-            (request.range_limit == 0 || reply->name_filter.len > 0);
+        dir->usage.n_misses -= dir->usage.n_misses > 0;
     }
     name_cache_unlock(cache);
     if (!is_valid) {

@@ -4,7 +4,6 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "proto/wire.h"
 
 #include "client/snapshot/snapshot_impl.h"
@@ -33,8 +32,7 @@ struct fs_snapshot_dir {
 bool fs_is_snapdir(const struct client *client, const char *name)
 {
     return client->config.snapdir != NULL &&
-           strcmp(name, client->config.snapdir) == 0 &&
-           map_watch_has_level(client->watch, FEATURE_LEVEL_HISTORY);
+           strcmp(name, client->config.snapdir) == 0;
 }
 
 ino_t fs_snapdir_st_ino(struct client *client, uint64_t directory)
@@ -51,7 +49,7 @@ int snapshot_dir_find_snapdir(struct client *client, struct snapshot_node *node)
     int rc = snapshot_catalog_get(client, true, &catalog);
 
     if (rc != 0) {
-        return rc == -EOPNOTSUPP ? -ENOENT : rc;
+        return rc;
     }
     rc = snapshot_narrow(client->meta, catalog->list, node->top, NULL, &near);
     rc = rc != 0 ? rc : -ENOENT;

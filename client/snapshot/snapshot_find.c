@@ -262,7 +262,7 @@ int snapshot_find_path(struct meta_client *meta,
     const char *rest = path;
     int rc = find_top(meta, start, &rest, name, ret_inode);
 
-    if (rc == -ESRCH || rc == -EOPNOTSUPP) {
+    if (rc == -ESRCH) {
         errmsg_set(msg, "/%s has no snapshot '%s'", path, name);
         return -ENOENT;
     }

@@ -4,7 +4,6 @@
 
 #include "common/array.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "proto/stubs.pb-c.h"
 
 #include "client/snapshot/snapshot_impl.h"
@@ -35,8 +34,7 @@ static bool set_reader(struct client *client,
     char command[] = "read";
     int rc;
 
-    if (client->snapshots->is_hold_denied ||
-        !map_watch_has_level(client->watch, FEATURE_LEVEL_REVOCATION)) {
+    if (client->snapshots->is_hold_denied) {
         return true;
     }
     gabion__snapshot_reader__init(&reader);

@@ -2,9 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/clock.h"
-#include "common/feature.h"
-#include "common/thread/backoff.h"
 #include "proto/wire.h"
 
 #include "client/name/inspect_cache.h"
@@ -13,10 +10,6 @@
 /* Maximum number of attempts of a lookup whose inode is removed before its own
  * shard is queried. */
 #define LOOKUPS_MAX 10u
-
-/* Shards migrate shortly after the cluster's feature level has risen. */
-#define MIGRATION_MS       10000
-#define MIGRATION_PAUSE_MS 50
 
 struct cluster_map *fs_whole_map(struct client *client)
 {
@@ -157,31 +150,13 @@ static void cache_directory(struct client *client,
     }
 }
 
-/* A query precedes any other use of a shard, so only queries wait for its
- * migration. */
-static int send_query(struct client *client,
-                      Gabion__InodeQuery *query,
-                      Gabion__InodeInfo **ret_info)
-{
-    struct backoff backoff =
-        backoff_until(clock_mono_ms() + MIGRATION_MS, MIGRATION_PAUSE_MS);
-    int rc;
-
-    do {
-        rc = inspect_queue_run(&client->inspections, query, ret_info);
-    } while (rc == -EOPNOTSUPP &&
-             map_watch_has_level(client->watch, FEATURE_LEVEL_WHOLE_FILES) &&
-             backoff_wait(&backoff) == 0);
-    return rc;
-}
-
 /* One query, whose result may be partial. */
 static int inspect_once(struct client *client,
                         Gabion__InodeQuery query,
                         Gabion__InodeInfo **ret_info)
 {
     inode_stamp stamp = inode_table_now(client->inodes);
-    int rc = send_query(client, &query, ret_info);
+    int rc = inspect_queue_run(&client->inspections, &query, ret_info);
 
     if (rc == 0 && S_ISDIR((*ret_info)->attr->mode)) {
         cache_directory(client, &query, *ret_info, stamp);

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 
 #include "cluster/meta/ino.h"
-#include "common/feature.h"
 #include "common/object/policy.h"
 #include "proto/wire.h"
 
@@ -183,28 +182,6 @@ static struct fs_info describe(const struct fs_draft *draft,
     };
 }
 
-/* Add the ACL and the draft's own policy to the op. Older shards take a policy
- * only when they create a draft, and the mode alone must not grant what the ACL
- * would deny. */
-static int add_protection(struct fs_draft *draft,
-                          struct fs_acl acl,
-                          Gabion__FileProperties *properties)
-{
-    if (acl.size == 0 && !draft->has_own_policy) {
-        return 0;
-    }
-    if (map_watch_has_level(draft->client->watch,
-                            FEATURE_LEVEL_SHARED_OBJECTS)) {
-        properties->access_acl = wire_bytes(acl.data, acl.size);
-        properties->policy = draft->has_own_policy ? draft->memory.policy : 0;
-        return 0;
-    }
-    if (acl.size > 0) {
-        properties->mode &= S_IRWXU;
-    }
-    return draft->has_own_policy ? whole_draft_stage(draft) : 0;
-}
-
 static int publish_draft(struct fs_draft *draft,
                          struct publication *publication)
 {
@@ -234,11 +211,11 @@ int fs_draft_publish(struct fs_draft *draft,
     if (rc == 0 && ino_realm(name.parent) != ino_realm(draft->directory)) {
         rc = -EXDEV;
     }
-    if (rc == 0 && draft->error == 0) {
-        draft->error =
-            add_protection(draft, properties->acl, &publication.properties);
-    }
     if (rc == 0) {
+        publication.properties.access_acl =
+            wire_bytes(properties->acl.data, properties->acl.size);
+        publication.properties.policy =
+            draft->has_own_policy ? draft->memory.policy : 0;
         rc = draft->error != 0 ? draft->error
                                : publish_draft(draft, &publication);
     }

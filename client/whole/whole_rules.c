@@ -1,7 +1,6 @@
 /* The rules that an administrator has set on a directory. */
 #include <assert.h>
 
-#include "common/feature.h"
 #include "proto/stubs.pb-c.h"
 
 #include "client/quota/quotas.h"
@@ -46,19 +45,13 @@ int fs_whole_has_rule(struct client *client,
                       enum property property,
                       bool *ret_has)
 {
-    int rc;
-
     *ret_has = false;
-    if (!map_watch_has_level(client->watch, FEATURE_LEVEL_GRANTS)) {
-        return 0;
-    }
     if (property == PROPERTY_QUOTA) {
-        rc = quotas_has_own(client->quotas, directory, ret_has);
-    } else if (property == PROPERTY_TRASH_RULE) {
-        rc = has_trash_rule(client, directory, ret_has);
-    } else {
-        assert(property == PROPERTY_SCHEDULE);
-        rc = has_schedule(client, directory, ret_has);
+        return quotas_has_own(client->quotas, directory, ret_has);
     }
-    return rc == -EOPNOTSUPP ? 0 : rc; /* the shard has not migrated yet */
+    if (property == PROPERTY_TRASH_RULE) {
+        return has_trash_rule(client, directory, ret_has);
+    }
+    assert(property == PROPERTY_SCHEDULE);
+    return has_schedule(client, directory, ret_has);
 }

@@ -11,9 +11,6 @@
 #include "common/clock.h"
 #include "common/hash_table.h"
 
-/* How long to send no batches to a node of a release that ignores them. */
-#define UNSUPPORTED_MS 60000
-
 /* With fewer gets in progress, hardly any would join a leader that yields. */
 #define YIELD_GETS_MIN 5u
 
@@ -32,7 +29,6 @@ struct lane {
     struct batch *open; /* borrowed: takes further gets; or NULL */
     unsigned n_running; /* RPCs */
     int64_t sent_ms;    /* when the latest began */
-    int64_t unsupported_until_ms;
 };
 
 struct get_merger {
@@ -162,14 +158,6 @@ static void transfer(struct block_io *io,
     op->context = NULL;
 }
 
-static void end_rpc_locked(struct lane *lane, const struct batch *batch)
-{
-    if (batch->n_more > 0 && batch->more[0]->rc == -ENOSYS) {
-        lane->unsupported_until_ms = clock_mono_ms() + UNSUPPORTED_MS;
-    }
-    lane->n_running--;
-}
-
 /* Send the op with those that join it, and unlock. */
 static void lead_and_unlock(struct get_merger *merger,
                             struct lane *lane,
@@ -188,7 +176,7 @@ static void lead_and_unlock(struct get_merger *merger,
     op->more = NULL;
     op->n_more = 0;
     (void)pthread_mutex_lock(&merger->lock);
-    end_rpc_locked(lane, &batch);
+    lane->n_running--;
     unlock(merger, lane, lane->n_running == 0);
     for (size_t i = 0; i < batch.n_more; i++) {
         (void)sem_post(batch.more[i]->context);
@@ -206,9 +194,9 @@ int get_merger_run(struct get_merger *merger, struct block_op *op)
     }
     (void)pthread_mutex_lock(&merger->lock);
     lane = get_lane_locked(merger, op->node);
-    if (lane == NULL || clock_mono_ms() < lane->unsupported_until_ms) {
+    if (lane == NULL) {
         (void)pthread_mutex_unlock(&merger->lock);
-        return lane == NULL ? -ENOMEM : -ENOSYS;
+        return -ENOMEM;
     }
     merger->n_gets++;
     if (lane->open != NULL) {

@@ -30,8 +30,7 @@ void get_merger_free(struct get_merger *merger);
  * merger sets the op's `done` and `context`. The deadline of a batch is that of
  * its leader. There is no retry.
  *
- * Errors: those of struct block_op
- *         -ENOSYS  The node does not serve batches; send the get alone. */
+ * Errors: those of struct block_op; -ENOMEM */
 MUST_CHECK int get_merger_run(struct get_merger *merger, struct block_op *op);
 
 /* The number of gets that wait for their batch to be sent. */

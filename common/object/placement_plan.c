@@ -9,8 +9,7 @@
  * In an existing table, changing an entry moves data, so entries change only to
  * correct the shares of all positions together. A node of the old list takes
  * another position in that list only if no other node can: its block of the old
- * position would be where readers search last, and where mounts of older
- * releases do not search at all. */
+ * position would be where readers search last. */
 #include "common/object/placement_plan.h"
 
 #include <assert.h>
@@ -762,7 +761,7 @@ int placement_plan(const struct placement_node *nodes,
             plan->total_lack[i % n_nodes] += plan->target[i];
         }
         keep(plan, table);
-        /* Older releases compute the smaller tables too, and must agree. */
+        /* Release 0.6.0 computes the smaller tables so, and must agree. */
         if (plan->is_new && (n_nodes > PLACEMENT_LEGACY_NODES_MAX ||
                              plan->n_rows > PLACEMENT_PARTITIONS)) {
             for (uint32_t p = 0; p < width; p++) {

@@ -481,13 +481,6 @@ static void take_cursor(struct echo *echo, const struct feed *feed)
     record(echo);
 }
 
-static const char *explain(int rc)
-{
-    return rc == -EOPNOTSUPP
-               ? "the cluster is below feature level 5: upgrade all nodes first"
-               : err_text(rc);
-}
-
 /* A feed_event_cb. */
 static int ignore_event(void *context, const struct feed_event *event)
 {
@@ -511,7 +504,7 @@ int echo_listen(struct echo *echo, struct errmsg *msg)
         take_cursor(echo, feed);
     } else {
         errmsg_set(msg, "cannot mount with the option inotify: %s",
-                   explain(rc));
+                   err_text(rc));
     }
     feed_close(feed);
     return rc;
@@ -573,7 +566,7 @@ static void *run(void *context)
         }
         echo_gate_set_running(rc == 0 ? echo->ops->client : NULL);
         if (rc != 0 && rc != -EAGAIN) {
-            warn(echo, "is suspended", explain(rc));
+            warn(echo, "is suspended", err_text(rc));
         }
         if (rc != 0 && !echo->is_stopping) {
             (void)poll(NULL, 0, IDLE_MS);

@@ -5,7 +5,6 @@
 
 #include <check.h>
 
-#include "common/feature.h"
 #include "proto/wire.h"
 
 struct meta_fake fake;
@@ -208,7 +207,6 @@ void set_up(void)
                                              .alive = alive,
                                              .lost = lost };
     struct leases_config leases_config = { .root = 1,
-                                           .feature_level = FEATURE_LEVEL_MAX,
                                            .writeback_ms = writeback_ms };
     struct name_cache_config names = { .flush = flush_deferred };
     struct errmsg msg = { "" };

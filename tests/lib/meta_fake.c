@@ -168,6 +168,26 @@ static int open_session(struct meta_fake *fake,
     return 0;
 }
 
+/* Whether the op is a probe for an op of a lost session. */
+static bool is_answered_by_receipt(const struct meta_fake_shard *shard,
+                                   const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_GIVE_LEASES &&
+           op->give_leases->n_ino == 0 && op->session <= shard->lost_session;
+}
+
+static bool was_applied(const struct meta_fake_shard *shard,
+                        const Gabion__Op *op)
+{
+    for (size_t i = 0; i < shard->n_ops; i++) {
+        if (shard->ops[i].session == op->session &&
+            shard->ops[i].sequence == op->sequence) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static uint64_t ino_of(const Gabion__Op *op)
 {
     switch (op->body_case) {
@@ -199,6 +219,9 @@ static int apply_op(struct meta_fake *fake,
     }
     if (fake->expires_at != 0 && ino_of(op) == fake->expires_at) {
         shard->lost_session = op->session;
+    }
+    if (is_answered_by_receipt(shard, op)) {
+        return 0;
     }
     if (op->session <= shard->lost_session || op->session > shard->attached) {
         return ESTALE;
@@ -241,23 +264,27 @@ static int apply_op(struct meta_fake *fake,
     return fake->op_error;
 }
 
-/* Directories that are leased can be told by their attributes. */
+/* Directories that are leased can be told by their attributes. The probe for an
+ * applied op gets attributes too. */
 static void describe(const struct meta_fake *fake,
+                     const struct meta_fake_shard *shard,
                      const Gabion__Op *op,
                      Gabion__Attr *attr,
                      Gabion__Attr **list,
                      Gabion__OpResult *result)
 {
+    gabion__attr__init(attr);
     if (op->body_case == GABION__OP__BODY_TAKE_LEASE && result->error == 0) {
-        gabion__attr__init(attr);
         attr->ino = op->take_lease->ino;
         attr->mode = S_IFDIR | 0755;
         attr->nlink = 2;
         attr->size = fake->leased_size;
-        *list = attr;
-        result->attr = list;
-        result->n_attr = 1;
+    } else if (!is_answered_by_receipt(shard, op) || !was_applied(shard, op)) {
+        return;
     }
+    *list = attr;
+    result->attr = list;
+    result->n_attr = 1;
 }
 
 static bool has_room(const struct meta_fake *fake,
@@ -301,7 +328,8 @@ static void handle_submit(struct rpc_request *request, void *context)
                 ? ECANCELED
                 : apply_op(fake, shard, submit->op[i], &results[i]);
         list[i] = &results[i];
-        describe(fake, submit->op[i], &attrs[i], &attr_lists[i], &results[i]);
+        describe(fake, shard, submit->op[i], &attrs[i], &attr_lists[i],
+                 &results[i]);
     }
     reply.result = list;
     reply.grant = fake->grant;

@@ -419,7 +419,7 @@ wrapped = {
   'fd_io': ['pwrite64', 'pread64'],
   'file_locks': ['session_submit', 'session_result_attr', 'session_number', 'session_alive_until',
                  'session_is_current', 'meta_client_is_interrupted', 'meta_client_shard',
-                 'session_feature_level', 'leases_note_use', 'leases_exclude_locks',
+                 'leases_note_use', 'leases_exclude_locks',
                  'meta_to_inode', 'leases_acquire_locks', 'leases_release_locks'],
   'announcer': ['leases_flush', 'session_has_feed', 'session_n_deferred', 'session_note_closes'],
   'echo_backlog': ['clock_mono_ms', 'fs_known_get', 'inflight_has_caller', 'ops_node'],
@@ -441,7 +441,7 @@ wrapped = {
     'meta_call_run', 'meta_call_scatter', 'cluster_space_query', 'cluster_space_query_within',
     'map_watch_expiry', 'map_watch_set_seeds', 'rpc_client_free', 'link_faults_get',
     'shard_routes_count', 'shard_routes_free', 'shard_routes_new', 'shard_routes_of_slot',
-    'shard_routes_slots_version'],
+    'shard_routes_slots_version', 'map_watch_announce', 'rpc_client_thread_queue'],
   'meta_transaction': ['clock_mono_ms', 'page_vfs_is_damaged'],
   'file_read': ['objio_read'],
   'fs': ['fs_charge_create'],
@@ -475,7 +475,7 @@ wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'name_cache': ['meta_client_attr_is_partial', 'meta_client_find_name', 'meta_client_get_attrs',
   'meta_client_round_trip_ms', 'meta_client_read_dir', 'meta_client_shard'] }
 wrapped += { 'mount_inodes': wrapped['mount_sim'] + [
-  'map_watch_has_level', 'quotas_find_gained', 'quotas_total'] }
+  'quotas_find_gained', 'quotas_total'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 wrapped += { 'mount_progress': wrapped['mount_order'] + [
   'file_order_change', 'file_store_hand_over', 'lock_scope_is_ended_by',

@@ -79,6 +79,8 @@ __typeof__(map_watch_newest) __wrap_map_watch_newest;
 __typeof__(map_watch_set_seeds) __wrap_map_watch_set_seeds;
 __typeof__(map_watch_time) __wrap_map_watch_time;
 __typeof__(map_watch_expiry) __wrap_map_watch_expiry;
+__typeof__(map_watch_announce) __wrap_map_watch_announce;
+__typeof__(rpc_client_thread_queue) __wrap_rpc_client_thread_queue;
 
 static uint32_t shards_of_map;
 static struct file_nodes *nodes; /* of all mounts */
@@ -215,6 +217,19 @@ const struct expiry *__wrap_map_watch_expiry(const struct map_watch *watch)
 
     (void)watch;
     return &none;
+}
+
+void __wrap_map_watch_announce(struct map_watch *watch, uint64_t version)
+{
+    (void)watch;
+    (void)version;
+}
+
+/* Without a queue, each heartbeat goes through meta_call_scatter(). */
+struct rpc_queue *__wrap_rpc_client_thread_queue(struct rpc_client *rpc)
+{
+    (void)rpc;
+    return NULL;
 }
 
 struct agreed_time *__wrap_map_watch_time(const struct map_watch *watch)

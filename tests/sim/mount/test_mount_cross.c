@@ -219,7 +219,7 @@ static void begin(uint64_t seed)
     mover = mount_sim_new(true, N_SHARDS);
     other = mount_sim_new(true, N_SHARDS);
     make_dirs();
-    thread_sim_sleep_ms(2000); /* the first heartbeat reports the level */
+    thread_sim_sleep_ms(2000); /* the first heartbeat brings a grant */
     memset(&seen, 0, sizeof seen);
 }
 

@@ -655,14 +655,6 @@ static bool has_full_quota; /* at the target of every rename */
 
 typeof(quotas_find_gained) __wrap_quotas_find_gained;
 typeof(quotas_total) __wrap_quotas_total;
-typeof(map_watch_has_level) __wrap_map_watch_has_level;
-
-bool __wrap_map_watch_has_level(struct map_watch *watch, uint32_t feature_level)
-{
-    (void)watch;
-    (void)feature_level;
-    return true;
-}
 
 int __wrap_quotas_find_gained(struct quotas *quotas,
                               uint64_t from,

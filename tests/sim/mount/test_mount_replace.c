@@ -112,7 +112,7 @@ static void begin(size_t file_size)
     ck_assert_int_eq(mount_sim_chdir(writer, "d"), 0);
     put(writer, "f", '0');
     ck_assert_int_eq(sync_writer(), 0);
-    thread_sim_sleep_ms(2000); /* the first heartbeat reports the level */
+    thread_sim_sleep_ms(2000); /* the first heartbeat brings a grant */
     n_messages = 0;
 }
 

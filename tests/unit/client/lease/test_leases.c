@@ -314,7 +314,9 @@ END_TEST
 /* Whoever has leased it may be waiting for one of ours. */
 START_TEST(a_directory_that_others_may_have_is_renamed_by_its_shard)
 {
-    Gabion__Attr attr = { .ino = 500, .mode = S_IFREG, .nlink = 1 };
+    Gabion__Attr attr = {
+        .ino = 500, .mode = S_IFREG, .nlink = 1, .is_shared = true
+    };
     struct inode *old;
 
     fake.leased_size = 2;
@@ -325,6 +327,9 @@ START_TEST(a_directory_that_others_may_have_is_renamed_by_its_shard)
                   "it may have other names");
     ck_assert_int_eq(inode_get(inodes, attr.ino, &old), 0);
     ck_assert(inode_cache_attr(old, inode_table_now(inodes), &attr));
+    ck_assert_msg(move(DIR, "old", DIR, "new") == -EREMOTE,
+                  "it may have become immutable");
+    inode_table_renew(inodes, 0, INT64_MAX);
     ck_assert_int_eq(move(DIR, "old", DIR, "new"), 0);
     inode_put(old);
 }

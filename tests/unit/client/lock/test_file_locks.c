@@ -9,7 +9,6 @@
 #include <check.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "proto/services.pb-c.h"
 #include "tests/run_suite.h"
 
@@ -56,7 +55,6 @@ int64_t __wrap_session_alive_until(struct session *session);
 bool __wrap_meta_client_is_interrupted(const struct meta_client *client);
 __typeof__(meta_to_inode) __wrap_meta_to_inode;
 uint32_t __wrap_meta_client_shard(struct meta_client *client, uint64_t ino);
-uint32_t __wrap_session_feature_level(struct session *session, uint32_t shard);
 void __wrap_leases_note_use(struct leases *leases,
                             uint64_t ino,
                             bool is_change);
@@ -67,13 +65,6 @@ uint32_t __wrap_meta_client_shard(struct meta_client *client, uint64_t ino)
     (void)client;
     (void)ino;
     return 0;
-}
-
-uint32_t __wrap_session_feature_level(struct session *session, uint32_t shard)
-{
-    (void)session;
-    (void)shard;
-    return FEATURE_LEVEL_LOCK_QUEUE;
 }
 
 /* test_mount_locks.c has the owned files. */

@@ -8,7 +8,6 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
-#include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "tests/lib/meta_fake.h"
 #include "tests/run_suite.h"
@@ -73,9 +72,10 @@ static int flush_deferred(void *context, uint64_t ino)
 static void await_grant(uint32_t shard)
 {
     ck_assert_int_eq(session_attach(session, shard, 0), 0);
-    while (session_feature_level(session, shard) < FEATURE_LEVEL_GRANTS) {
+    while (!session_promise(session, shard, 1, false)) {
         (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
     }
+    session_promise_end(session, shard, 1);
 }
 
 static void connect_to(size_t n_nodes, size_t n_shards)

@@ -28,7 +28,6 @@ static struct get all_gets[GETS_MAX];
 static unsigned n_gets;
 static sem_t may_reply; /* one post per RPC */
 static atomic_uint n_rpcs;
-static bool is_old_node;
 
 static thread_local struct block_op *started;
 
@@ -67,7 +66,7 @@ static int wait_for_reply(struct block_io *io,
     for (size_t i = 0; i < started->n_more; i++) {
         struct block_op *op = started->more[i];
 
-        op->rc = is_old_node ? -ENOSYS : op->node == started->node ? 0 : -EIO;
+        op->rc = op->node == started->node ? 0 : -EIO;
         op->result_length = op->offset;
     }
     started->done(started);
@@ -87,7 +86,6 @@ static void begin(int64_t hold_ms)
 
     n_gets = 0;
     n_rpcs = 0;
-    is_old_node = false;
     (void)sem_init(&may_reply, 0, 0);
     ck_assert_int_eq(get_merger_new(&io, hold_ms, &merger), 0);
 }
@@ -187,22 +185,6 @@ START_TEST(a_slow_rpc_does_not_hold_up_the_next)
     add_get(1, 1, 0);
     add_get(1, 2, 0);
     ck_assert_uint_eq(finish(), 0);
-    end();
-}
-END_TEST
-
-START_TEST(an_old_node_gets_no_second_batch)
-{
-    struct block_op op = { .type = BLOCK_GET, .node = 1 };
-
-    begin(2 * PATIENCE_MS);
-    is_old_node = true;
-    add_get(1, 1, 0);
-    add_get(1, 1, 1);
-    add_get(1, 1, 2);
-    ck_assert_uint_eq(finish(), 1);
-    ck_assert_int_eq(get_merger_run(merger, &op), -ENOSYS);
-    ck_assert_uint_eq(n_rpcs, 2);
     end();
 }
 END_TEST
@@ -319,7 +301,6 @@ int main(void)
     tcase_add_test(tcase, many_gets_share_an_rpc_for_an_idle_node);
     tcase_add_test(tcase, a_full_batch_does_not_wait);
     tcase_add_test(tcase, a_slow_rpc_does_not_hold_up_the_next);
-    tcase_add_test(tcase, an_old_node_gets_no_second_batch);
     tcase_add_loop_test(tcase, a_small_read_takes_one_get_for_each_block, 0, 8);
     tcase_add_loop_test(tcase, a_small_read_survives_the_failure_of_its_node, 0,
                         4);
