@@ -14,7 +14,6 @@
 
 #include "client/file/file_impl.h"
 #include "client/file/file_list.h"
-#include "client/file/legacy_unsynced.h"
 #include "client/ledger/ledger.h"
 #include "client/ledger/ledger_changes.h"
 #include "client/meta/session_handover.h"
@@ -358,7 +357,6 @@ int file_store_load(struct file_store *store, const Gabion__SavedMount *saved)
                                     &loading.tickets[i]);
         }
     }
-    legacy_unsynced_load(store, saved);
     rc = rc != 0 ? rc : load_files(&loading, &arena);
     for (size_t i = 0; rc == 0 && i < saved->n_outcome; i++) {
         commit_ticket_unref(loading.tickets[i]);

@@ -26,7 +26,6 @@ client_sources += files(
   'flush_store.c',
   'layout_fetch.c',
   'layout_read.c',
-  'legacy_unsynced.c',
   'reserved_room.c',
   'short_object.c',
   'sync_route.c',

@@ -80,8 +80,7 @@ static size_t add_slot(struct ledger *ledger,
     return ledger_class_size((unsigned)value >> 8);
 }
 
-/* How much is searched for intact records if the header is not. The ledger of
- * 0.4.0, which has none, is much larger. */
+/* How much is searched for intact records if the header is not. */
 #define SEARCH_SIZE_MAX ((size_t)256 << 20)
 
 static void verify(struct ledger *ledger)

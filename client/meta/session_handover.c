@@ -166,10 +166,7 @@ int session_load(struct session *session, const Gabion__SavedSession *saved)
     session->n_lost = saved->n_lost;
     session->n_data_losses = saved->n_data_losses;
     session->protect_rc = -saved->protect_error;
-    session->protect_left_ms =
-        saved->protect_error != 0 && saved->protect_left_ms == 0
-            ? SESSION_PROTECT_MS
-            : saved->protect_left_ms;
+    session->protect_left_ms = saved->protect_left_ms;
     session->protect_counted_ms = clock_mono_ms();
     session->has_trash = saved->has_trash;
     if (!session->knows_quotas) {

@@ -476,10 +476,6 @@ void snapshot_node_save_all(struct client *client,
     Gabion__SavedSnapshots *saved = SAVED_NEW(arena, saved_snapshots);
 
     LOCK_GUARD(&all->lock);
-    /* Release 0.4.0 counts its ids from here. */
-    saved->last_id = ino_in_realm(hash_u64((uint64_t)clock_mono_ns()) >>
-                                      (64 - SNAPSHOT_INO_BITS),
-                                  INO_REALM_RESERVED);
     saved->root = client->snapshot_root;
     HASH_TABLE_FOR_EACH (link, &all->by_id) {
         const struct referenced *found =

@@ -6,7 +6,6 @@ common_sources += files(
   'ec.c',
   'frame_cache.c',
   'get_merger.c',
-  'legacy_adopt.c',
   'object_read.c',
   'object_sync.c',
   'object_write.c',

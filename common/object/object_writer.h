@@ -1,5 +1,5 @@
 /* The object writer's record of which node stored which block. Private to
- * object_write.c, object_sync.c and legacy_adopt.c. */
+ * object_write.c and object_sync.c. */
 #pragma once
 
 #include "common/object/objio_impl.h"

@@ -20,7 +20,7 @@
 
 static bool has_changes(const Gabion__SavedMount *saved)
 {
-    return saved->n_op + saved->n_file + saved->n_object > 0;
+    return saved->n_op + saved->n_file > 0;
 }
 
 /* An upgrade passes an empty ledger, and the parent that of a crashed client.

@@ -26,7 +26,7 @@ struct mount_query_reply {
  * Errors: -ETIMEDOUT no reply within `timeout_ms`
  *         -ENOTCONN  the client has died, or its filesystem has ended
  *         -ENOENT    the mount is hidden, gone, or out of this user's reach
- *         -ENODATA   the client is of an earlier release, or the request fails
+ *         -ENODATA   the client refuses the request
  *         those of fork(2) */
 MUST_CHECK int mount_query(struct mount_query_target target,
                            const char *name,

@@ -188,8 +188,6 @@ START_TEST(a_successor_keeps_the_rest_of_the_protection_of_originals)
     OK(session_load(session, saved));
     FAILS(session_check_destroy(session), EIO);
     ck_assert_uint_eq(resave_protection(saved, 1234, &arena), 1234);
-    ck_assert_uint_eq(resave_protection(saved, 0, &arena), /* as from 0.5.0 */
-                      SESSION_PROTECT_MS);
     saved->protect_error = 0;
     ck_assert_uint_eq(resave_protection(saved, 0, &arena), 0);
     OK(session_check_destroy(session));

@@ -41,7 +41,6 @@ API = 'client/api/'
 
 MESSAGE = re.compile(r'Gabion__(Saved\w+)')
 STORES_RECORD = re.compile(r'ledger_put|struct ledger_record\b')
-READ_BY_EARLIER_RELEASES = {'SavedSnapshots.last_id'}
 
 # For speed, files and functions that do not match are skipped.
 RELEVANT_FILE = re.compile(r'^\w[^(\n]*[=;{]|^static [A-Z]', re.M)
@@ -256,7 +255,7 @@ class Program:
                 yield member, f'{owner}{member.spelling} {fault}'
         for struct in filter(marks_of, self.structs.values()):
             yield struct, f'{struct.spelling} has a mark, but only members can have one'
-        for name in sorted(self.fields_set.keys() - self.fields_read - READ_BY_EARLIER_RELEASES):
+        for name in sorted(self.fields_set.keys() - self.fields_read):
             yield self.fields_set[name], f'{name} is saved, but not loaded'
 
 
