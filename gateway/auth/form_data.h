@@ -1,6 +1,9 @@
 /* A streaming parser for the multipart/form-data (RFC 7578) of a browser
  * upload: some fields, followed by the field called "file". As in S3, whatever
- * follows the file is ignored. */
+ * follows the file is ignored.
+ *
+ * The post processor of libmicrohttpd cannot replace it. That drops names
+ * without quotes, and all fields if a parameter follows the boundary. */
 #pragma once
 
 #include <stddef.h>

@@ -3,8 +3,6 @@
  * A PUT gets the present place in the feed, stores the rules, and then changes
  * the Progress of each webhook. When it returns, each of these therefore has a
  * cursor before all later changes, and its gateway reads the rules again. */
-#include "cluster/map/cluster_map.h"
-#include "common/feature.h"
 
 #include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
@@ -34,22 +32,6 @@ enum s3_error handle_get_bucket_notification(struct s3_request *request)
         event_rules_write(&xml, notification);
     }
     return s3_reply_xml(request, &xml);
-}
-
-static enum s3_error check_level(struct s3_request *request)
-{
-    struct cluster_map *map = fs_whole_map(request->store->client);
-    unsigned level = map->feature_level;
-
-    cluster_map_unref(map);
-    if (level < FEATURE_LEVEL_COHERENCE) {
-        return s3_fail(request, S3_NOT_IMPLEMENTED,
-                       "Event notifications need feature level %u, but the "
-                       "cluster has level %u. An administrator must complete "
-                       "its upgrade to release 0.5.0.",
-                       (unsigned)FEATURE_LEVEL_COHERENCE, level);
-    }
-    return S3_OK;
 }
 
 static enum s3_error check_webhooks(struct s3_request *request,
@@ -210,9 +192,6 @@ enum s3_error handle_put_bucket_notification(struct s3_request *request)
 
     if (error == S3_OK) {
         error = event_rules_parse(request, root, &replacement.wanted);
-    }
-    if (error == S3_OK && replacement.wanted.n_rules > 0) {
-        error = check_level(request);
     }
     if (error == S3_OK) {
         error = check_webhooks(request, &replacement.wanted);

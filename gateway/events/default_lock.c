@@ -60,7 +60,6 @@ static int find_start(struct arena *arena,
     return progress_find_start(arena, store, &listener, ret_start);
 }
 
-/* Below feature level 5 there is no feed. A gateway's search begins later. */
 static int begin(struct store *store)
 {
     Gabion__S3__NotificationStart *start;
@@ -71,7 +70,7 @@ static int begin(struct store *store)
         rc = progress_note_rules(store, NAME, start, false);
     }
     arena_close(&arena);
-    return rc == -EOPNOTSUPP ? 0 : rc;
+    return rc;
 }
 
 int default_lock_begin(struct store *store, const Gabion__S3__Bucket *settings)
@@ -94,7 +93,7 @@ enum s3_error default_lock_mark(struct s3_request *request,
     if (rc == 0) {
         bucket->settings->retention_cursor = start->cursor;
     }
-    return s3_fail_errno(request, rc == -EOPNOTSUPP ? 0 : rc);
+    return s3_fail_errno(request, rc);
 }
 
 enum s3_error handle_put_object_lock_with_mounts(struct s3_request *request)

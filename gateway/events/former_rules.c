@@ -81,7 +81,7 @@ static int make_copy(struct arena *arena,
  * A name that is too long for a copy is no bucket for S3 either. */
 static int conclude(int rc)
 {
-    return rc == -ENOENT || rc == -EOPNOTSUPP || rc == -ENAMETOOLONG ? 0 : rc;
+    return rc == -ENOENT || rc == -ENAMETOOLONG ? 0 : rc;
 }
 
 int former_rules_store(const struct store *store,

@@ -6,9 +6,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#include "cluster/map/cluster_map.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/log.h"
 
 #include "gateway/bucket/dir_scan.h"
@@ -129,12 +127,8 @@ static int64_t run_sweep(const struct unpin *unpin,
     struct sweep sweep = { .client = unpin->store->client,
                            .worker = unpin->worker,
                            .bucket = is_bucket ? ino : 0 };
-    struct cluster_map *map = fs_whole_map(sweep.client);
-    bool can_unpin = map->feature_level >= FEATURE_LEVEL_UNPINNING;
-    int rc;
+    int rc = release(&sweep, ino, is_bucket ? S3_KEY_DEPTH_MAX : 0);
 
-    cluster_map_unref(map);
-    rc = can_unpin ? release(&sweep, ino, is_bucket ? S3_KEY_DEPTH_MAX : 0) : 0;
     /* The target of a mirror is read-only. */
     if (rc != 0 && rc != -EROFS && !worker_is_stopping(unpin->worker)) {
         log_warn("cannot release pinned directories, will retry ino=%" PRIu64

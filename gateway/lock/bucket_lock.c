@@ -3,9 +3,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cluster/map/cluster_map.h"
-#include "common/feature.h"
-
 #include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
 #include "gateway/lock/handlers.h"
@@ -13,31 +10,6 @@
 #include "gateway/protocol/reply.h"
 #include "gateway/store/retention.h"
 #include "gateway/store/retention_names.h"
-
-static bool shards_enforce_locks(struct client *client)
-{
-    struct cluster_map *map = fs_whole_map(client);
-    bool enforces = map->feature_level >= FEATURE_LEVEL_RETENTION;
-
-    cluster_map_unref(map);
-    return enforces;
-}
-
-static enum s3_error check_level(struct s3_request *request)
-{
-    struct client *client = request->store->client;
-
-    if (!shards_enforce_locks(client)) {
-        fs_whole_refresh_map(client);
-    }
-    if (!shards_enforce_locks(client)) {
-        return s3_fail(request, S3_NOT_IMPLEMENTED,
-                       "Object lock needs feature level %u. Upgrade all nodes "
-                       "of the cluster.",
-                       FEATURE_LEVEL_RETENTION);
-    }
-    return S3_OK;
-}
 
 enum s3_error bucket_lock_parse_new(struct s3_request *request,
                                     Gabion__S3__Bucket *settings)
@@ -56,7 +28,7 @@ enum s3_error bucket_lock_parse_new(struct s3_request *request,
     settings->object_lock =
         ARENA_NEW(request->arena, Gabion__S3__ObjectLock, 1);
     gabion__s3__object_lock__init(settings->object_lock);
-    return check_level(request);
+    return S3_OK;
 }
 
 enum s3_error handle_get_object_lock_configuration(struct s3_request *request)
@@ -157,9 +129,6 @@ enum s3_error put_object_lock_configuration(struct s3_request *request,
 
     if (error == S3_OK) {
         error = parse_configuration(request, root, &wanted.lock);
-    }
-    if (error == S3_OK) {
-        error = check_level(request);
     }
     if (error == S3_OK) {
         error = access_update_bucket(request, set_configuration, &wanted);

@@ -9,8 +9,6 @@
 #define BUCKET_LOCK_DAYS_MAX  36500u
 
 /* Enable object lock and versioning in the settings of a new bucket, if the
- * request asks for that.
- * Errors: S3_INVALID_ARGUMENT; S3_NOT_IMPLEMENTED the feature level is too low
- */
+ * request asks for that. Errors: S3_INVALID_ARGUMENT */
 MUST_CHECK enum s3_error bucket_lock_parse_new(struct s3_request *request,
                                                Gabion__S3__Bucket *settings);

@@ -94,8 +94,9 @@ static bool is_valid_content(const Gabion__S3__Content *content)
            has_valid_checksums(content);
 }
 
-/* Undo with_extended_checksum(). A checksum that an older gateway has set since
- * takes precedence, and an unknown algorithm counts as none. */
+/* Up to release 0.6.0, gateways stored the algorithms above SHA256 apart. A
+ * checksum in the ordinary fields is newer, and an unknown algorithm counts as
+ * none. */
 static void take_extended_checksum(Gabion__S3__Content *content)
 {
     const Gabion__S3__ExtendedChecksum *extended = content->extended_checksum;
@@ -107,37 +108,6 @@ static void take_extended_checksum(Gabion__S3__Content *content)
         content->part_checksums = extended->part_checksums;
     }
     content->extended_checksum = NULL;
-}
-
-/* The stored form of an object, which may be NULL: see
- * Content.extended_checksum. */
-static Gabion__S3__Object *with_extended_checksum(struct arena *arena,
-                                                  Gabion__S3__Object *object)
-{
-    Gabion__S3__ExtendedChecksum *extended;
-    Gabion__S3__Content *content;
-    Gabion__S3__Object *stored;
-
-    if (object == NULL || object->content == NULL ||
-        object->content->checksum_algorithm <= S3_CHECKSUM_SHA256) {
-        return object;
-    }
-    extended = ARENA_NEW(arena, Gabion__S3__ExtendedChecksum, 1);
-    gabion__s3__extended_checksum__init(extended);
-    extended->algorithm = object->content->checksum_algorithm;
-    extended->checksum = object->content->checksum;
-    extended->part_checksums = object->content->part_checksums;
-
-    content = ARENA_NEW(arena, Gabion__S3__Content, 1);
-    *content = *object->content;
-    content->checksum_algorithm = S3_CHECKSUM_NONE;
-    content->checksum = content->part_checksums = (ProtobufCBinaryData){ 0 };
-    content->extended_checksum = extended;
-
-    stored = ARENA_NEW(arena, Gabion__S3__Object, 1);
-    *stored = *object;
-    stored->content = content;
-    return stored;
 }
 
 /* Add the members that an encoder may omit. Returns false if the object is
@@ -192,20 +162,12 @@ int annotation_decode(struct arena *arena,
 struct fs_annotation annotation_encode(struct arena *arena,
                                        const Gabion__S3__Annotation *annotation)
 {
-    Gabion__S3__Annotation stored = *annotation;
-    Gabion__S3__Upload upload;
-    uint8_t *data;
+    uint8_t *data =
+        arena_alloc(arena, gabion__s3__annotation__get_packed_size(annotation));
 
-    stored.object = with_extended_checksum(arena, stored.object);
-    if (stored.upload != NULL) {
-        upload = *stored.upload;
-        upload.object = with_extended_checksum(arena, upload.object);
-        stored.upload = &upload;
-    }
-    data = arena_alloc(arena, gabion__s3__annotation__get_packed_size(&stored));
     return (struct fs_annotation){
         .data = data,
-        .size = gabion__s3__annotation__pack(&stored, data),
+        .size = gabion__s3__annotation__pack(annotation, data),
     };
 }
 

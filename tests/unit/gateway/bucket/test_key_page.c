@@ -122,8 +122,7 @@ int __wrap_fs_whole_list(struct client *client,
             };
         }
     }
-    /* Otherwise the node is of a release that ignores the request. */
-    if (query->wants_directory && !has_short_pages) {
+    if (query->wants_directory) {
         ret_listing->directory = info_of(query->directory);
     }
     qsort(entries, n, sizeof *entries, compare_entries);

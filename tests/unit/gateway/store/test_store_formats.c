@@ -179,21 +179,27 @@ START_TEST(the_most_parts_fit_an_annotation)
 }
 END_TEST
 
-START_TEST(older_gateways_see_no_checksum_in_place_of_sha512)
+/* The second form is that of release 0.6.0. */
+START_TEST(both_stored_forms_of_sha512_are_read)
 {
     const struct s3_checksum sha512 = { S3_CHECKSUM_SHA512, 0, { [63] = 7 } };
+    Gabion__S3__ExtendedChecksum apart = GABION__S3__EXTENDED_CHECKSUM__INIT;
     Gabion__S3__Annotation *annotation = annotation_new(&arena);
+    Gabion__S3__Content *content;
     struct s3_checksum decoded;
     struct fs_annotation bytes;
 
     annotation->object = annotation_new_object(&arena);
-    content_set_checksum(&arena, annotation->object->content, &sha512);
+    content = annotation->object->content;
+    content_set_checksum(&arena, content, &sha512);
+    if (_i == 1) {
+        apart.algorithm = content->checksum_algorithm;
+        apart.checksum = content->checksum;
+        content->checksum_algorithm = S3_CHECKSUM_NONE;
+        content->checksum.len = 0;
+        content->extended_checksum = &apart;
+    }
     bytes = annotation_encode(&arena, annotation);
-
-    annotation = gabion__s3__annotation__unpack(NULL, bytes.size, bytes.data);
-    ck_assert_uint_eq(annotation->object->content->checksum_algorithm, 0);
-    ck_assert_uint_eq(annotation->object->content->checksum.len, 0);
-    gabion__s3__annotation__free_unpacked(annotation, NULL);
 
     ck_assert_int_eq(annotation_decode(&arena, bytes, &annotation), 0);
     decoded = content_checksum(annotation->object->content);
@@ -217,7 +223,7 @@ int main(void)
     tcase_add_test(tcase, a_stored_etag_lasts_until_the_bytes_change);
     tcase_add_test(tcase, an_annotation_of_a_later_format_is_refused);
     tcase_add_loop_test(tcase, the_most_parts_fit_an_annotation, 0, 2);
-    tcase_add_test(tcase, older_gateways_see_no_checksum_in_place_of_sha512);
+    tcase_add_loop_test(tcase, both_stored_forms_of_sha512_are_read, 0, 2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
