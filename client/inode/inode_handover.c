@@ -21,8 +21,9 @@ static Gabion__SavedContent *save_content_locked(const struct inode *inode,
     saved->attr = SAVED_NEW(arena, attr);
     *saved->attr = inode->attr;
     saved->attr->base.descriptor = &gabion__attr__descriptor; /* if unknown */
-    saved->has_pages = pages->is_cached || pages->is_invalidating;
-    saved->has_stale_pages = pages->is_marked || pages->is_invalidating;
+    saved->has_pages = pages->is_cached || inode_pages_are_being_dropped(pages);
+    saved->has_stale_pages =
+        pages->is_marked || inode_pages_are_being_dropped(pages);
     saved->pages_version = S_ISDIR(inode->attr.mode) ? 0 : pages->version;
     saved->append_end = pages->append_end;
     saved->generation = inode->generation;

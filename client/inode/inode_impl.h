@@ -7,6 +7,7 @@
 
 #include "cluster/validate/validate.h"
 #include "common/hash_table.h"
+#include "common/state_machine.h"
 #include "common/thread/lock_guard.h"
 
 #include "client/inode/inode.h"
@@ -53,10 +54,46 @@ struct inode_use {
     uint8_t n_visits HINT;
 };
 
+/* The step of the one thread that refreshes an inode's pages. A round raises
+ * the kernel's size too if `is_short` was set when it began.
+ *
+ *     NONE <-> READY <-> DROPPING
+ *                ^
+ *                +-> SIZING <-> DROPPING_TO_RAISE
+ *                      ^
+ *                      +-> RAISING */
+enum refresh_state {
+    REFRESH_NONE,     /* there is no thread */
+    REFRESH_READY,    /* it is about to begin a round, or calls the waiters */
+    REFRESH_DROPPING, /* the kernel drops the stale pages */
+    REFRESH_SIZING,   /* the thread determines the file's size */
+    REFRESH_DROPPING_TO_RAISE, /* the kernel drops them, and a raise follows */
+    REFRESH_RAISING,           /* the kernel is being given `raised_size` */
+};
+
+/* What the scanner does with an inode. Each of its lists holds a reference.
+ *
+ *     NONE <-> WATCHED <-> QUEUED */
+enum scan_state {
+    SCAN_NONE,
+    SCAN_WATCHED, /* each scan visits it */
+    SCAN_QUEUED,  /* it is also waiting for a revalidation, or in one */
+};
+
+/* The turns of short READs: see inode_size.c.
+ *
+ *     NONE <-> OFFERED -> TAKEN or LAST -> NONE */
+enum turn_state {
+    TURN_NONE,
+    TURN_OFFERED, /* to the READ with `lowest_end`, unless a lower one comes */
+    TURN_TAKEN,   /* that READ is being answered */
+    TURN_LAST,    /* it is being answered, and ends where the file does */
+};
+
 /* The state of a file in the kernel's page cache: see inode_pages.h. */
 struct inode_pages {
-    LIST_ENTRY(inode) watched_link;         /* if is_watched */
-    SLIST_ENTRY(inode) queued_link;         /* if is_queued */
+    LIST_ENTRY(inode) watched_link;         /* unless SCAN_NONE */
+    SLIST_ENTRY(inode) queued_link;         /* if SCAN_QUEUED */
     struct pages_waiter *waiters TRANSIENT; /* owned: for the next round */
     uint64_t version RECOVERED;     /* if is_cached: of the data, or `owned` */
     uint64_t marked_from REBUILT;   /* an offset, if is_marked */
@@ -66,7 +103,7 @@ struct inode_pages {
     uint64_t longest_size REBUILT;  /* likewise */
     uint64_t least_end REBUILT;     /* see struct kernel_end */
     uint64_t lowest_end TRANSIENT;  /* of the short READs that take turns */
-    uint64_t raised_size TRANSIENT; /* if is_raising: it will be sure */
+    uint64_t raised_size TRANSIENT; /* the size that a raise will make sure */
     uint64_t scanned_version HINT;  /* the last whose size the scanner took */
     uint64_t append_end RECOVERED;  /* see inode_size_appended() */
     int64_t retry_ms HINT;        /* no revalidation before; clock_mono_ms() */
@@ -91,22 +128,23 @@ struct inode_pages {
     uint32_t kernel_rights HINT;    /* see inode_stores.c; 0: not known */
     struct inode_stores stores HINT;
     bool was_opened REBUILT;
-    bool was_exported REBUILT; /* the kernel has been given a size */
-    bool is_cached RECOVERED;  /* the kernel may have pages */
-    bool is_marked RECOVERED;  /* some pages are stale, whatever the version */
-    bool is_short REBUILT;     /* see inode_size_require() */
-    bool is_readable REBUILT;  /* a handle allows reading, or did */
-    bool was_read HINT;        /* a READ has filled some of the pages */
-    bool is_sizing TRANSIENT;  /* a refresh is dealing with `is_short` */
-    bool is_raising TRANSIENT; /* it has told the kernel, or is about to */
-    bool has_candidate TRANSIENT; /* `lowest_end` is valid */
-    bool is_lowering TRANSIENT;   /* that READ has its turn */
-    bool is_last_turn TRANSIENT;  /* it ends where the file does */
-    bool is_watched REBUILT;
-    bool is_queued TRANSIENT;
-    bool is_invalidating TRANSIENT;
-    bool has_thread TRANSIENT; /* a thread refreshes and calls the waiters */
+    bool was_exported REBUILT;  /* the kernel has been given a size */
+    bool is_cached RECOVERED;   /* the kernel may have pages */
+    bool is_marked RECOVERED;   /* some pages are stale, whatever the version */
+    bool is_short REBUILT;      /* see inode_size_require() */
+    bool is_readable REBUILT;   /* a handle allows reading, or did */
+    bool was_read HINT;         /* a READ has filled some of the pages */
+    state_id refresh TRANSIENT; /* enum refresh_state */
+    state_id scan REBUILT;      /* enum scan_state */
+    state_id turn TRANSIENT;    /* enum turn_state */
 };
+
+static inline bool inode_pages_are_being_dropped(
+    const struct inode_pages *pages)
+{
+    return pages->refresh == REFRESH_DROPPING ||
+           pages->refresh == REFRESH_DROPPING_TO_RAISE;
+}
 
 /* See inode_name.h. */
 struct inode_name {

@@ -18,8 +18,8 @@ bool inode_pages_are_valid_locked(const struct inode *inode)
 {
     const struct inode_pages *pages = &inode->pages;
 
-    return !is_stale_locked(inode) && !pages->is_invalidating &&
-           !pages->is_short && !pages->is_sizing;
+    return !is_stale_locked(inode) && !pages->is_short &&
+           (pages->refresh == REFRESH_NONE || pages->refresh == REFRESH_READY);
 }
 
 /* The kernel has applied this mount's writes and truncations to its pages. Each
@@ -47,7 +47,7 @@ void inode_pages_open(struct inode *inode, int flags)
     LOCK_GUARD(&inode->table->lock);
     inode->pages.is_readable |= (flags & O_ACCMODE) != O_WRONLY;
     inode->pages.was_opened = true;
-    if (!inode->pages.is_watched) {
+    if (inode->pages.scan == SCAN_NONE) {
         inode->pages.polled_ms = clock_mono_ms();
     }
     inode->pages.n_users += (flags & O_NOATIME) == 0;

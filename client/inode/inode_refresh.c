@@ -84,6 +84,41 @@ struct pages_worker {
     struct pages_queue queues[SHARDS_MAX] REBUILT;
 };
 
+static const struct state_machine refresh_machine = {
+    .name = "refresh",
+    .states = {
+        [REFRESH_NONE] = { "none", STATE_BIT(REFRESH_READY) },
+        [REFRESH_READY] = {
+            "ready",
+            STATE_BIT(REFRESH_NONE) | STATE_BIT(REFRESH_DROPPING) |
+                STATE_BIT(REFRESH_SIZING),
+        },
+        [REFRESH_DROPPING] = { "dropping", STATE_BIT(REFRESH_READY) },
+        [REFRESH_SIZING] = {
+            "sizing",
+            STATE_BIT(REFRESH_READY) | STATE_BIT(REFRESH_DROPPING_TO_RAISE) |
+                STATE_BIT(REFRESH_RAISING),
+        },
+        [REFRESH_DROPPING_TO_RAISE] = {
+            "dropping_to_raise",
+            STATE_BIT(REFRESH_SIZING),
+        },
+        [REFRESH_RAISING] = { "raising", STATE_BIT(REFRESH_SIZING) },
+    },
+};
+
+static const struct state_machine scan_machine = {
+    .name = "scan",
+    .states = {
+        [SCAN_NONE] = { "none", STATE_BIT(SCAN_WATCHED) },
+        [SCAN_WATCHED] = {
+            "watched",
+            STATE_BIT(SCAN_NONE) | STATE_BIT(SCAN_QUEUED),
+        },
+        [SCAN_QUEUED] = { "queued", STATE_BIT(SCAN_WATCHED) },
+    },
+};
+
 /* ---------------------------------------------------------------- watching */
 
 bool inode_pages_wait_locked(struct inode *inode, int64_t until_ms)
@@ -122,7 +157,7 @@ void inode_pages_watch_locked(struct inode *inode)
 {
     struct pages_worker *worker = running_locked(inode->table);
 
-    if (worker == NULL || inode->pages.is_watched ||
+    if (worker == NULL || inode->pages.scan != SCAN_NONE ||
         !must_watch_locked(inode)) {
         return;
     }
@@ -130,7 +165,7 @@ void inode_pages_watch_locked(struct inode *inode)
         worker_wake(&worker->scanner);
     }
     inode->refs++;
-    inode->pages.is_watched = true;
+    state_move(&scan_machine, &inode->pages.scan, SCAN_WATCHED);
     LIST_INSERT_HEAD(&worker->watched, inode, pages.watched_link);
 }
 
@@ -189,27 +224,29 @@ static void put_locked(struct inode *inode)
     (void)pthread_mutex_lock(&table->lock);
 }
 
-/* The state is reset first: a READ that began earlier has its page locked, and
- * the kernel drops that page after the reply; a later READ records its own
- * version. The lock is released meanwhile. */
+/* The record of the pages is reset first: a READ that began earlier has its
+ * page locked, and the kernel drops that page after the reply; a later READ
+ * records its own version. The lock is released meanwhile. */
 static void invalidate_locked(struct inode *inode)
 {
     const struct inode_pages_hooks *hooks = &inode->table->pages_worker->hooks;
     struct inode_pages *pages = &inode->pages;
     uint64_t offset = is_outdated_locked(inode) ? 0 : pages->marked_from;
     int64_t began_ms = clock_mono_ms();
+    state_id before = pages->refresh;
 
-    assert(pages->has_thread && !pages->is_invalidating);
+    state_move(&refresh_machine, &pages->refresh,
+               before == REFRESH_SIZING ? REFRESH_DROPPING_TO_RAISE
+                                        : REFRESH_DROPPING);
     pages->is_cached = pages->is_cached && offset > 0;
     pages->was_read = pages->was_read && offset > 0;
     pages->cached_end = offset;
     pages->is_marked = false;
-    pages->is_invalidating = true;
     pages->n_scans_stale = 0;
     (void)pthread_mutex_unlock(&inode->table->lock);
     hooks->invalidate(hooks->context, inode->ino, offset, 0);
     (void)pthread_mutex_lock(&inode->table->lock);
-    pages->is_invalidating = false;
+    state_move(&refresh_machine, &pages->refresh, before);
     if (offset <= pages->refused_from) {
         inode_size_forget_refusals_locked(inode, began_ms);
     }
@@ -227,8 +264,9 @@ static Gabion__Attr describe_locked(struct inode *inode)
     return attr;
 }
 
-/* The pages are good for `size`. The file may have been cut since, or may be
- * cut now, which lowers `raised_size`. The lock is released meanwhile. */
+/* Raise the kernel's size to `size`, up to which no page is stale. A truncation
+ * since then limits the raise: describe_locked() shows one that has ended, and
+ * a concurrent one lowers `raised_size`. The lock is released meanwhile. */
 static void raise_locked(struct inode *inode, uint64_t size)
 {
     struct pages_worker *worker = inode->table->pages_worker;
@@ -239,11 +277,11 @@ static void raise_locked(struct inode *inode, uint64_t size)
     size = pages->raised_size = MIN(size, pages->raised_size);
     if (size > pages->sure_size || pages->kernel_size == UINT64_MAX) {
         inode_size_raise_locked(pages, MAX(size, pages->sure_size));
-        pages->is_raising = true;
+        state_move(&refresh_machine, &pages->refresh, REFRESH_RAISING);
         (void)pthread_mutex_unlock(&inode->table->lock);
         worker->hooks.raise_size(worker->hooks.context, inode->ino, size);
         (void)pthread_mutex_lock(&inode->table->lock);
-        pages->is_raising = false;
+        state_move(&refresh_machine, &pages->refresh, REFRESH_SIZING);
         pages->sure_size = MAX(pages->sure_size, pages->raised_size);
     }
     pages->raised_size = 0;
@@ -256,9 +294,9 @@ static void refresh_locked(struct inode *inode)
     struct inode_pages *pages = &inode->pages;
     Gabion__Attr attr = GABION__ATTR__INIT;
 
-    pages->is_sizing = pages->is_short;
-    pages->is_short = false;
-    if (pages->is_sizing) {
+    if (pages->is_short) {
+        pages->is_short = false;
+        state_move(&refresh_machine, &pages->refresh, REFRESH_SIZING);
         attr = describe_locked(inode);
     }
     if (attr.size > pages->kernel_size) {
@@ -268,10 +306,10 @@ static void refresh_locked(struct inode *inode)
     if (is_stale_locked(inode)) {
         invalidate_locked(inode);
     }
-    if (pages->is_sizing) {
+    if (pages->refresh == REFRESH_SIZING) {
         raise_locked(inode, attr.size);
+        state_move(&refresh_machine, &pages->refresh, REFRESH_READY);
     }
-    pages->is_sizing = false;
     (void)pthread_cond_broadcast(&inode->table->pages_worker->changed);
 }
 
@@ -287,8 +325,9 @@ static void end_thread_and_unlock(struct inode *inode)
     (void)pthread_mutex_unlock(&table->lock);
 }
 
-/* The kernel may block it for as long as another mount does, so no thread is
- * shared. Returns whether it has started. */
+/* Each inode gets a thread of its own, because the kernel can block an
+ * invalidation for as long as another mount delays a request for that page.
+ * Returns whether the thread has started. */
 static bool start_thread_locked(struct inode *inode, void *(*run)(void *inode))
 {
     struct pages_worker *worker = running_locked(inode->table);
@@ -329,7 +368,7 @@ static void *run_refreshes(void *argument)
         call_waiters(waiters);
         (void)pthread_mutex_lock(&table->lock);
     } while (inode->pages.waiters != NULL);
-    inode->pages.has_thread = false;
+    state_move(&refresh_machine, &inode->pages.refresh, REFRESH_NONE);
     end_thread_and_unlock(inode);
     return NULL;
 }
@@ -337,15 +376,18 @@ static void *run_refreshes(void *argument)
 /* Returns whether a thread serves the inode's waiters. */
 static bool start_refresh_locked(struct inode *inode)
 {
-    if (!inode->pages.has_thread) {
+    if (inode->pages.refresh == REFRESH_NONE &&
+        start_thread_locked(inode, run_refreshes)) {
         assert(inode->pages.waiters == NULL);
-        inode->pages.has_thread = start_thread_locked(inode, run_refreshes);
+        state_move(&refresh_machine, &inode->pages.refresh, REFRESH_READY);
     }
-    return running_locked(inode->table) != NULL && inode->pages.has_thread;
+    return running_locked(inode->table) != NULL &&
+           inode->pages.refresh != REFRESH_NONE;
 }
 
-/* The next GETATTR would do it too, but the kernel would then ignore its reply.
- */
+/* Drop the kernel's listing of an open directory now. Otherwise the next
+ * GETATTR would have to drop it before it replies. The kernel discards a reply
+ * that an invalidation has overtaken, and would keep the old attributes. */
 void inode_pages_disowned_locked(struct inode *inode)
 {
     if (S_ISDIR(inode->attr.mode) && inode->n_open > 0 &&
@@ -405,7 +447,8 @@ void inode_pages_await(struct inode *inode, int64_t until_ms)
     await_locked(inode, until_ms);
 }
 
-/* A refresh would also wait for the pages of the request. */
+/* Drop only the pages around the kernel's end of the file. A whole refresh
+ * would wait for the pages that the calling request has locked. */
 static void *drop_last(void *argument)
 {
     struct inode *inode = argument;
@@ -451,11 +494,16 @@ void inode_pages_drop_last(struct inode *inode, bool has_other_writers)
 
 /* ------------------------------------------------------------ revalidation */
 
-/* A GETATTR is about to do the same. A thread that waits for the page of a READ
- * cannot be killed (see fusefs/process/guard.h), so the scanner prefers a quiet
- * moment. It must not cross a READ that is to lower the size either
- * (inode_size.c). After a crash, the kernel may hold one that this process has
- * yet to see. */
+/* Whether the scanner may start a refresh. It leaves that to a GETATTR that is
+ * in progress. For up to SCANS_READING scans, it also waits until no READ is in
+ * progress or about to be repeated, for two reasons:
+ *
+ * - A thread that waits for the page of a READ cannot be killed
+ *   (fusefs/process/guard.h).
+ * - An invalidation keeps a short READ from lowering the size (inode_size.c).
+ *
+ * After a crash, the kernel may have a READ that this process has yet to see.
+ */
 static bool is_due_locked(const struct inode_pages *pages)
 {
     bool may_be_read =
@@ -514,12 +562,11 @@ static int64_t drain_queue(void *context)
     while (!SLIST_EMPTY(&queue->inodes)) {
         struct inode *inode = SLIST_FIRST(&queue->inodes);
 
-        assert(inode->pages.is_queued);
         SLIST_REMOVE_HEAD(&queue->inodes, pages.queued_link);
         if (running_locked(table) != NULL && inode->n_open > 0) {
             revalidate_locked(inode);
         }
-        inode->pages.is_queued = false;
+        state_move(&scan_machine, &inode->pages.scan, SCAN_WATCHED);
         put_locked(inode);
     }
     return WORKER_NO_TIMER;
@@ -531,14 +578,14 @@ static void start_revalidation_locked(struct inode *inode)
     struct pages_queue *queue =
         &table->pages_worker->queues[table->shards[ino_slot(inode->ino)]];
 
-    assert(!inode->pages.is_queued && running_locked(table) != NULL);
+    assert(running_locked(table) != NULL);
     if (!queue->has_thread) {
         queue->has_thread = worker_start(&queue->worker, "revalidate",
                                          drain_queue, queue, 0) == 0;
     }
     if (queue->has_thread) {
         inode->refs++;
-        inode->pages.is_queued = true;
+        state_move(&scan_machine, &inode->pages.scan, SCAN_QUEUED);
         SLIST_INSERT_HEAD(&queue->inodes, inode, pages.queued_link);
         worker_wake(&queue->worker);
     }
@@ -551,7 +598,7 @@ static void visit_locked(struct inode *inode)
     const struct inode_pages *pages = &inode->pages;
     int64_t now_ms = clock_mono_ms();
 
-    if (!is_leased_locked(inode) && !pages->is_queued &&
+    if (!is_leased_locked(inode) && pages->scan == SCAN_WATCHED &&
         now_ms >= pages->retry_ms &&
         (pages->is_cached || now_ms >= pages->polled_ms + POLL_MS)) {
         start_revalidation_locked(inode);
@@ -569,19 +616,20 @@ static int64_t scan(void *context)
     while (next != NULL) {
         struct inode *inode = next;
         struct inode_pages *pages = &inode->pages;
+        bool is_wanted;
 
-        assert(pages->is_watched);
         next = LIST_NEXT(inode, pages.watched_link);
         pages->is_readable = pages->is_readable && inode->n_open > 0;
-        pages->is_watched =
+        is_wanted =
             inode->n_open > 0 && running_locked(table) != NULL &&
-            (must_watch_locked(inode) || pages->is_invalidating);
-        if (!pages->is_watched) {
-            LIST_REMOVE(inode, pages.watched_link);
-        } else {
+            (must_watch_locked(inode) || inode_pages_are_being_dropped(pages));
+        if (is_wanted || pages->scan == SCAN_QUEUED) {
             inode->refs++;
+        } else {
+            state_move(&scan_machine, &pages->scan, SCAN_NONE);
+            LIST_REMOVE(inode, pages.watched_link);
         }
-        if (pages->is_watched && is_in_use_locked(inode)) {
+        if (is_wanted && is_in_use_locked(inode)) {
             visit_locked(inode);
         }
         put_locked(inode);
@@ -644,11 +692,11 @@ void inode_pages_join(struct inode_table *table)
     }
     inode_pages_stop(table);
     worker_stop(&table->pages_worker->scanner);
-    (void)scan(table); /* drops the references to the watched inodes */
     for (size_t i = 0; i < SHARDS_MAX; i++) {
         worker_stop(&table->pages_worker->queues[i].worker);
         (void)drain_queue(&table->pages_worker->queues[i]);
     }
+    (void)scan(table); /* drops the references to the watched inodes */
     LOCK_GUARD(&table->lock);
     free_worker(table);
 }

@@ -51,6 +51,20 @@
  * be waiting for the page of that write. */
 #define LOWERING_MS 20
 
+static const struct state_machine turn_machine = {
+    .name = "short_read",
+    .states = {
+        [TURN_NONE] = { "none", STATE_BIT(TURN_OFFERED) },
+        [TURN_OFFERED] = {
+            "offered",
+            STATE_BIT(TURN_NONE) | STATE_BIT(TURN_OFFERED) |
+                STATE_BIT(TURN_TAKEN) | STATE_BIT(TURN_LAST),
+        },
+        [TURN_TAKEN] = { "taken", STATE_BIT(TURN_NONE) },
+        [TURN_LAST] = { "last", STATE_BIT(TURN_NONE) },
+    },
+};
+
 uint32_t inode_size_stamp(struct inode *inode)
 {
     LOCK_GUARD(&inode->table->lock);
@@ -78,15 +92,16 @@ static void cut_locked(struct inode *inode, uint64_t size)
     pages->sure_size = MIN(pages->sure_size, size);
     if (pages->raised_size > size) {
         pages->raised_size = size;
-        while (pages->is_raising && inode_pages_wait_locked(inode, until_ms)) {
+        while (pages->refresh == REFRESH_RAISING &&
+               inode_pages_wait_locked(inode, until_ms)) {
         }
     }
 }
 
 static bool has_pages_in_use_locked(const struct inode *inode)
 {
-    return inode->n_open > 0 &&
-           (inode->pages.cached_end > 0 || inode->pages.is_invalidating);
+    return inode->n_open > 0 && (inode->pages.cached_end > 0 ||
+                                 inode_pages_are_being_dropped(&inode->pages));
 }
 
 uint64_t inode_size_export(struct inode *inode, uint64_t size, uint32_t stamp)
@@ -129,7 +144,7 @@ uint64_t inode_size_export(struct inode *inode, uint64_t size, uint32_t stamp)
 
 static bool is_crossed_locked(const struct inode_pages *pages, int64_t came_ms)
 {
-    return pages->is_invalidating ||
+    return inode_pages_are_being_dropped(pages) ||
            MAX(pages->crossed_ms, pages->written_ms) >= came_ms - TRANSIT_MS;
 }
 
@@ -184,8 +199,7 @@ static void end_turn_locked(struct inode *inode, bool was_answered)
 {
     struct inode_pages *pages = &inode->pages;
 
-    assert(pages->has_candidate);
-    pages->has_candidate = pages->is_lowering = false;
+    state_move(&turn_machine, &pages->turn, TURN_NONE);
     pages->n_turns += was_answered;
     inode_pages_wake_locked(inode);
 }
@@ -205,13 +219,14 @@ static bool await_turn_locked(struct inode *inode,
         if (pages->n_turns != n_turns && pages->lowest_end <= read->end) {
             return false;
         }
-        if (!pages->has_candidate ||
-            (!pages->is_lowering && read->end < pages->lowest_end)) {
-            pages->has_candidate = true;
+        if (pages->turn == TURN_NONE ||
+            (pages->turn == TURN_OFFERED && read->end < pages->lowest_end)) {
+            state_move(&turn_machine, &pages->turn, TURN_OFFERED);
             pages->lowest_end = read->end;
             n_turns = pages->n_turns;
         }
-        bool is_next = !pages->is_lowering && pages->lowest_end == read->end;
+        bool is_next =
+            pages->turn == TURN_OFFERED && pages->lowest_end == read->end;
 
         if (is_next && clock_mono_ms() >= first_ms) {
             return true;
@@ -253,8 +268,8 @@ int inode_size_end_read(struct inode *inode, const struct short_read *read)
         return -EAGAIN;
     }
     if (has_turn) {
-        pages->is_lowering = true;
-        pages->is_last_turn = read->is_at_end;
+        state_move(&turn_machine, &pages->turn,
+                   read->is_at_end ? TURN_LAST : TURN_TAKEN);
         pages->turn_ms = read->came_ms;
         inode->refs++;
     }
@@ -266,13 +281,13 @@ void inode_size_end_turn(struct inode *inode)
     struct inode_pages *pages = &inode->pages;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    assert(pages->is_lowering);
+    assert(pages->turn == TURN_TAKEN || pages->turn == TURN_LAST);
     if (is_crossed_locked(pages, pages->turn_ms)) {
         mark_locked(pages, pages->lowest_end);
     } else {
         pages->longest_size = MIN(pages->longest_size, pages->lowest_end);
     }
-    if (!pages->is_last_turn) {
+    if (pages->turn != TURN_LAST) {
         pages->crossed_ms = clock_mono_ms();
     }
     end_turn_locked(inode, true);

@@ -27,7 +27,7 @@
 static bool are_possible_locked(const struct inode_pages *pages)
 {
     return pages->n_read_write > 0 &&
-           (pages->cached_end > 0 || pages->is_invalidating);
+           (pages->cached_end > 0 || inode_pages_are_being_dropped(pages));
 }
 
 static bool has_thread(const struct inode_stores *stores, uint32_t thread)
