@@ -21,6 +21,10 @@
 #include "gateway/store/key.h"
 #include "gateway/store/object.h"
 
+/* No name contains a NUL, so a name with this suffix is its successor in the
+ * order of a listing. */
+#define LOWEST_NAME_BYTE "\1"
+
 struct directory {
     SLIST_ENTRY(directory) link;
     uint64_t ino;
@@ -92,8 +96,12 @@ static int send_vacant(struct delivery *delivery, const char *old_path)
 
 /* ---------------------------------------------------------------- the scan */
 
-/* Report a name of the current directory, or with "" the directory itself.
- * Without `info`, a later event is about the new key. */
+/* Report the deletion of the old key and the creation of the new one, for a
+ * name of the current directory, or with "" for the directory itself.
+ *
+ * `info` is NULL if the name has been removed or replaced since the move. Only
+ * the deletion is reported then, because that later change has an event of its
+ * own for the new key. */
 static int send_key(const struct scan *scan,
                     const char *name,
                     const struct fs_info *info)
@@ -242,7 +250,8 @@ static int visit_directory(struct scan *scan)
             rc = visit_page(scan, &page);
         }
         if (!is_end) {
-            (void)snprintf(scan->from, sizeof scan->from, "%s\1", scan->last);
+            (void)snprintf(scan->from, sizeof scan->from, "%s" LOWEST_NAME_BYTE,
+                           scan->last);
         }
         fs_listing_clear(&page);
     }
