@@ -66,7 +66,9 @@ static void stop_metrics(struct mount *mount)
 
 static void watch_sleep(struct mount *mount)
 {
-    int rc = sleep_watch_new(mount->ops.channel.inflight, &mount->sleep);
+    int rc = mount->options->delay_suspend
+                 ? sleep_watch_new(mount->ops.channel.inflight, &mount->sleep)
+                 : 0;
 
     if (rc != 0 && rc != -EOPNOTSUPP) {
         log_info("programs that use this mount may keep the machine from "

@@ -28,6 +28,7 @@ bool changes_are_possible(const char *name)
         "snapdir",
         "metrics",
         "express",
+        "delay_suspend",
         "log_level",
         "log_file",
         "atime",

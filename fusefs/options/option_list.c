@@ -253,6 +253,9 @@ static const struct setting conf_rows[] = {
         "serve Prometheus metrics"),
     SETTING_CHOICE("express", express, setting_bool, "yes",
         "open faster connections beside those of gRPC"),
+    SETTING_CHOICE("delay_suspend", delay_suspend, setting_bool, "yes",
+        "before the machine sleeps, stop the programs that use a mount by root "
+        "with ptrace(2); with 'no' they can make a suspend fail"),
     SETTING_CHOICE("log_level", log_level, setting_log_level, "info",
         "error, warn, info or debug"),
     SETTING_TEXT("log_file", log_file, set_path, "FILE", NULL,

@@ -46,6 +46,7 @@ struct options {
 
     int64_t retry_ms; /* how long to retry mounting; INT64_MAX: no limit */
     bool express;
+    bool delay_suspend;
     enum log_level log_level;
     enum option_mode syncfs; /* OPTION_YES: even as a mount of type fuseblk */
     enum option_mode allow_idmap; /* see fusefs/options/idmap.h */

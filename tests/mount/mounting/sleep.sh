@@ -77,6 +77,19 @@ mkdir /sys/power
 echo mem >$state
 check_sleeps "with a lease"
 
+cluster mount "$mnt" delay_suspend=no >/dev/null
+(while echo line >>"$mnt/log"; do echo >>"$work/turns"; done) &
+loads=($!)
+wait_until 20 writer_goes_on || fail "no program writes"
+exec 5>>$state
+grep -q '^TracerPid:.0$' "/proc/${loads[0]}/status" || fail "delay_suspend=no traces a program"
+wait_until 20 writer_goes_on || fail "delay_suspend=no stops a program"
+exec 5>&-
+kill "${loads[0]}"
+wait "${loads[0]}" || true
+loads=()
+cluster umount "$mnt"
+
 # Newer kernels have no leases on sysfs, and the client then uses fanotify.
 mount --bind "$work/sysfs/class/net/lo/mtu" $state
 check_sleeps "on sysfs"
