@@ -7,6 +7,7 @@
 #include "cluster/meta/root_only.h"
 #include "cluster/validate/validate.h"
 #include "common/acl.h"
+#include "common/text/match.h"
 #include "proto/wire.h"
 
 #include "client/annotation/portable.h"
@@ -14,11 +15,6 @@
 #include "client/fs/fs_confined.h"
 #include "client/fs/fs_impl.h"
 #include "client/quota/quotas.h"
-
-static bool has_prefix(const char *name, const char *prefix)
-{
-    return strncmp(name, prefix, strlen(prefix)) == 0;
-}
 
 static bool is_annotation(const char *name)
 {
@@ -44,7 +40,7 @@ static int check_xattr_name(const char *name)
         return -ERANGE;
     }
     for (size_t i = 0; i < sizeof spaces / sizeof *spaces; i++) {
-        if (has_prefix(name, spaces[i])) {
+        if (text_starts_with(name, spaces[i])) {
             return name[strlen(spaces[i])] != '\0' ? 0 : -EINVAL;
         }
     }
@@ -307,7 +303,7 @@ static void add_name(void *context, const char *name)
 {
     struct xattr_output *output = context;
 
-    if (!has_prefix(name, "trusted.") ||
+    if (!text_starts_with(name, "trusted.") ||
         (fs_is_privileged(output->caller) && !is_annotation(name) &&
          strcmp(name, FS_XATTR_COPIED_RULES) != 0)) {
         fs_xattr_add(output, name, strlen(name) + 1);

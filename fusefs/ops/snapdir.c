@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/text/match.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/process.h"
 #include "fusefs/ops/caller.h"
@@ -41,11 +42,6 @@ struct words {
 #define FOR_EACH_ARGUMENT(word, words)                         \
     for (const char *(word) = strchr((words)->text, '\0') + 1; \
          (word) < (words)->text + (words)->size; (word) += strlen(word) + 1)
-
-static bool starts_with(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
 
 /* The last occurrence of `name` as a whole component, or NULL. */
 static const char *find_component(const char *path, const char *name)
@@ -94,20 +90,12 @@ static bool read_words(uint32_t thread, struct words *ret_words)
     return copy != NULL && fclose(copy) == 0 && is_read;
 }
 
-static bool is_one_of(const char *word, const char *const *list)
-{
-    while (*list != NULL && strcmp(word, *list) != 0) {
-        list++;
-    }
-    return *list != NULL;
-}
-
 /* `valued` lists the program's options whose value may be the next word. */
 static bool is_operand(const char *word,
                        const char *previous,
                        const char *const *valued)
 {
-    return word[0] != '-' && !is_one_of(previous, valued);
+    return word[0] != '-' && !text_is_among(previous, valued);
 }
 
 /* The last operand; an empty string if it is the only one. */
@@ -135,7 +123,7 @@ static bool has_target_option(const struct words *words)
     {
         bool is_short = word[0] == '-' && word[1] != '-';
 
-        if (starts_with(word, "--t") ||
+        if (text_starts_with(word, "--t") ||
             (is_short && strchr(word, 't') != NULL)) {
             return true;
         }
@@ -156,7 +144,7 @@ static bool coreutils_reads(const struct words *words,
     FOR_EACH_ARGUMENT(word, words)
     {
         if (path->directory == AT_FDCWD && word != destination &&
-            strcmp(previous, "-t") != 0 && starts_with(word, path->text)) {
+            strcmp(previous, "-t") != 0 && text_starts_with(word, path->text)) {
             return true;
         }
         previous = word;
@@ -248,7 +236,7 @@ static bool has_option(const struct words *words, const char *option)
 {
     FOR_EACH_ARGUMENT(word, words)
     {
-        if (starts_with(word, option)) {
+        if (text_starts_with(word, option)) {
             return true;
         }
     }
@@ -349,7 +337,7 @@ static bool rclone_reads(const struct lookup *lookup, const struct words *words)
 
     FOR_EACH_ARGUMENT(word, words)
     {
-        is_copy |= is_one_of(word, copiers);
+        is_copy |= text_is_among(word, copiers);
         if (may_name_it(lookup, word) &&
             !(word == destination && ends_with_name(word, lookup->name))) {
             return true;
@@ -367,7 +355,7 @@ static bool checks_destination(const struct lookup *lookup)
     bool checks;
 
     caller_program(lookup->thread, program);
-    if (is_one_of(program, coreutils)) {
+    if (text_is_among(program, coreutils)) {
         checks = read_words(lookup->thread, &words) &&
                  !coreutils_reads(&words, &lookup->path);
     } else if (strcmp(program, "rsync") == 0) {

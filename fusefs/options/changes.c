@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/config/setting.h"
+#include "common/text/match.h"
 #include "fusefs/options/option_list.h"
 
 bool changes_are_possible(const char *name)
@@ -38,14 +39,10 @@ bool changes_are_possible(const char *name)
         "nostrictatime",
         "diratime",
         "nodiratime",
+        NULL,
     };
 
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        if (strcmp(name, names[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return text_is_among(name, names);
 }
 
 /* The command that has described the value has checked it. */

@@ -2,15 +2,9 @@
 
 #include <string.h>
 
-#include "client/api/options_request.h"
+#include "common/text/match.h"
 
-static bool is_among(const char *word, const char *const *words)
-{
-    while (*words != NULL && strcmp(word, *words) != 0) {
-        words++;
-    }
-    return *words != NULL;
-}
+#include "client/api/options_request.h"
 
 const char *sharing_describe(const struct options *options, struct arena *arena)
 {
@@ -23,7 +17,7 @@ const char *sharing_describe(const struct options *options, struct arena *arena)
     while (rest != NULL) {
         const char *flag = strsep(&rest, ",");
 
-        if (!is_among(flag, of_mount)) {
+        if (!text_is_among(flag, of_mount)) {
             labels = arena_printf(arena, "%s%s,", labels, flag);
         }
     }
@@ -38,7 +32,7 @@ bool sharing_ignores(const char *name)
         NULL
     };
 
-    return is_among(name, names);
+    return text_is_among(name, names);
 }
 
 const char *sharing_find_difference(const char *own,

@@ -78,16 +78,3 @@ char *text_trim(struct arena *arena, const char *string, const char *ignored)
     }
     return arena_copy(arena, start, size);
 }
-
-bool text_starts_with(const char *string, const char *prefix)
-{
-    return strncmp(string, prefix, strlen(prefix)) == 0;
-}
-
-bool text_is_among(const char *string, const char *const *names)
-{
-    while (*names != NULL && strcmp(*names, string) != 0) {
-        names++;
-    }
-    return *names != NULL;
-}

@@ -12,6 +12,7 @@
 
 #include "common/err.h"
 #include "common/memory/arena.h"
+#include "common/text/match.h"
 
 struct text {
     struct arena *arena; /* borrowed */
@@ -33,8 +34,3 @@ char *text_lower(struct arena *arena, const char *string);
 
 /* Return a copy without the bytes at both ends that are in `ignored`. */
 char *text_trim(struct arena *arena, const char *string, const char *ignored);
-
-bool text_starts_with(const char *string, const char *prefix);
-
-/* Whether the string is one of `names`, which end with NULL. */
-bool text_is_among(const char *string, const char *const *names);

@@ -3,6 +3,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/text/match.h"
+
 #include "gateway/http/text.h"
 #include "gateway/protocol/address.h"
 
@@ -126,11 +128,6 @@ static const struct {
     { "x-amz-rename-source", "Renaming an object" },
 };
 
-static bool has_prefix(const char *text, const char *prefix)
-{
-    return strncasecmp(text, prefix, strlen(prefix)) == 0;
-}
-
 static bool is_method(const struct s3_request *request, const char *method)
 {
     return strcmp(request->http->method, method) == 0;
@@ -149,8 +146,9 @@ static bool is_subresource(const struct s3_request *request,
         (is_method(request, "GET") || is_method(request, "HEAD"))) {
         return false;
     }
-    return param->value[0] == '\0' && !has_prefix(param->name, "x-amz-") &&
-           !has_prefix(param->name, "response-") &&
+    return param->value[0] == '\0' &&
+           !text_starts_with(param->name, "x-amz-") &&
+           !text_starts_with(param->name, "response-") &&
            !text_is_among(param->name, arguments);
 }
 
@@ -295,7 +293,7 @@ static enum s3_error refuse_unsupported(struct s3_request *request,
         const struct http_header *header = &headers[i];
 
         for (size_t j = 0; j < COUNT(unsupported_headers); j++) {
-            if (has_prefix(header->name, unsupported_headers[j].prefix)) {
+            if (text_starts_with(header->name, unsupported_headers[j].prefix)) {
                 return s3_fail(request, S3_NOT_IMPLEMENTED,
                                "%s is not implemented (%s).",
                                unsupported_headers[j].feature, header->name);
@@ -329,7 +327,7 @@ static enum s3_error check_encryption(struct s3_request *request)
         return s3_fail(request, S3_NOT_IMPLEMENTED,
                        "A form must have " SSE " as a field, not as a header.");
     }
-    if (cipher != NULL && has_prefix(cipher, "aws:kms")) {
+    if (cipher != NULL && text_starts_with(cipher, "aws:kms")) {
         return s3_fail(request, S3_NOT_IMPLEMENTED,
                        "KMS is not implemented. Use AES256.");
     }
