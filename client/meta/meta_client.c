@@ -19,6 +19,9 @@
  * attributes can be fetched. */
 #define LOOKUPS_MAX 10u
 
+/* The entries in a page of meta_client_list(). */
+#define PAGE_ENTRIES 1024u
+
 /* How long an fsync or close waits for the shard to pack the file. */
 #define PACK_MS 2000
 
@@ -372,6 +375,33 @@ int meta_client_read_dir(struct meta_client *client,
 
     return call_read_dir(meta_to_inode(client, request.ino), &request,
                          ret_reply);
+}
+
+int meta_client_list(struct meta_client *client,
+                     uint64_t directory,
+                     meta_entry_cb *visit,
+                     void *context)
+{
+    Gabion__ReadDirRequest query =
+        READ_DIR_REQUEST(.ino = directory, .limit = PAGE_ENTRIES, .plus = true);
+    bool is_last = false;
+    int rc = 0;
+
+    while (rc == 0 && !is_last) {
+        Gabion__ReadDirReply *page;
+
+        rc = meta_client_read_dir(client, &query, &page);
+        if (rc != 0) {
+            return rc == -ENOENT ? 0 : rc;
+        }
+        is_last = page->end;
+        for (size_t i = 0; rc == 0 && i < page->n_entry; i++) {
+            query.after = page->entry[i]->cookie;
+            rc = visit(context, directory, page->entry[i]);
+        }
+        gabion__read_dir_reply__free_unpacked(page, NULL);
+    }
+    return rc;
 }
 
 int meta_client_read_link(struct meta_client *client,

@@ -164,6 +164,16 @@ MUST_CHECK int meta_client_read_dir(struct meta_client *client,
                                     const Gabion__ReadDirRequest *query,
                                     Gabion__ReadDirReply **ret_reply);
 
+/* Pass all entries of a directory to `visit`, until that returns a value other
+ * than 0, which is then the result. A removed directory has no entries. */
+typedef int meta_entry_cb(void *context,
+                          uint64_t directory,
+                          const Gabion__DirEntry *entry);
+MUST_CHECK int meta_client_list(struct meta_client *client,
+                                uint64_t directory,
+                                meta_entry_cb *visit,
+                                void *context);
+
 /* Get the NUL-terminated target of a symbolic link. `snapshot` may be 0. */
 MUST_CHECK int meta_client_read_link(struct meta_client *client,
                                      uint64_t snapshot,

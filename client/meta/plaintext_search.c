@@ -6,11 +6,8 @@
 
 #include "common/array.h"
 #include "common/object/policy.h"
-#include "proto/stubs.pb-c.h"
 
 #include "client/meta/meta_client.h"
-
-#define PAGE_ENTRIES 1024u
 
 struct search {
     struct meta_client *meta; /* borrowed */
@@ -38,11 +35,16 @@ static int add_inode(struct search *search, const Gabion__Attr *attr)
                                           : 0;
 }
 
-static int add_entry(struct search *search, const Gabion__DirEntry *entry)
+/* A meta_entry_cb. */
+static int add_entry(void *context,
+                     uint64_t directory,
+                     const Gabion__DirEntry *entry)
 {
+    struct search *search = context;
     Gabion__Attr attr;
     int rc;
 
+    (void)directory;
     if (entry->attr != NULL && entry->attr->nlink > 0) {
         return add_inode(search, entry->attr);
     }
@@ -51,30 +53,6 @@ static int add_entry(struct search *search, const Gabion__DirEntry *entry)
         return rc == -ENOENT ? 0 : rc;
     }
     return add_inode(search, &attr);
-}
-
-static int list_directory(struct search *search, uint64_t directory)
-{
-    Gabion__ReadDirRequest query =
-        READ_DIR_REQUEST(.ino = directory, .limit = PAGE_ENTRIES, .plus = true);
-    bool is_last = false;
-    int rc = 0;
-
-    while (rc == 0 && !is_last) {
-        Gabion__ReadDirReply *page;
-
-        rc = meta_client_read_dir(search->meta, &query, &page);
-        if (rc != 0) {
-            return rc == -ENOENT ? 0 : rc;
-        }
-        is_last = page->end || page->n_entry == 0;
-        for (size_t i = 0; rc == 0 && i < page->n_entry; i++) {
-            query.after = page->entry[i]->cookie;
-            rc = add_entry(search, page->entry[i]);
-        }
-        gabion__read_dir_reply__free_unpacked(page, NULL);
-    }
-    return rc;
 }
 
 int plaintext_search(struct meta_client *meta,
@@ -86,8 +64,8 @@ int plaintext_search(struct meta_client *meta,
     int rc = add_inode(&search, top);
 
     while (rc == 0 && search.n_directories > 0) {
-        rc =
-            list_directory(&search, search.directories[--search.n_directories]);
+        rc = meta_client_list(meta, search.directories[--search.n_directories],
+                              add_entry, &search);
     }
     free(search.directories);
     return rc;

@@ -7,11 +7,8 @@
 #include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/sorted.h"
-#include "proto/stubs.pb-c.h"
 
 #include "client/quota/quotas_impl.h"
-
-#define PAGE_ENTRIES 1024u
 
 struct search {
     struct quotas *quotas; /* borrowed */
@@ -46,11 +43,12 @@ static int add_link(struct quota_links *list,
     return rc;
 }
 
-/* No hard link leaves a volume. */
-static int add_entry(struct search *search,
+/* A meta_entry_cb. No hard link leaves a volume. */
+static int add_entry(void *context,
                      uint64_t directory,
                      const Gabion__DirEntry *entry)
 {
+    struct search *search = context;
     Gabion__Attr attr;
     int rc = 0;
 
@@ -71,30 +69,6 @@ static int add_entry(struct search *search,
     return attr.nlink > 1 ? add_link(search->list, &attr, directory) : 0;
 }
 
-static int list_directory(struct search *search, uint64_t directory)
-{
-    Gabion__ReadDirRequest query =
-        READ_DIR_REQUEST(.ino = directory, .limit = PAGE_ENTRIES, .plus = true);
-    bool is_last = false;
-    int rc = 0;
-
-    while (rc == 0 && !is_last) {
-        Gabion__ReadDirReply *page;
-
-        rc = meta_client_read_dir(search->quotas->config.meta, &query, &page);
-        if (rc != 0) {
-            return rc == -ENOENT ? 0 : rc;
-        }
-        is_last = page->end || page->n_entry == 0;
-        for (size_t i = 0; rc == 0 && i < page->n_entry; i++) {
-            query.after = page->entry[i]->cookie;
-            rc = add_entry(search, directory, page->entry[i]);
-        }
-        gabion__read_dir_reply__free_unpacked(page, NULL);
-    }
-    return rc;
-}
-
 DEFINE_ORDER(by_ino, struct quota_link, link, link->ino);
 
 /* List the files of a tree that also have names outside it, each once. */
@@ -105,7 +79,8 @@ static int walk(struct search *search, uint64_t top)
     int rc = add_directory(search, top);
 
     for (size_t i = 0; rc == 0 && i < search->n_directories; i++) {
-        rc = list_directory(search, search->directories[i]);
+        rc = meta_client_list(search->quotas->config.meta,
+                              search->directories[i], add_entry, search);
     }
     if (rc != 0 || list->n == 0) {
         return rc;
