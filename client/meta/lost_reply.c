@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "cluster/meta/op.h"
-#include "proto/wire.h"
 
 #include "client/meta/session_impl.h"
 
@@ -458,53 +457,17 @@ int lost_reply_resolve(struct session *session,
                                                                          : -EIO;
 }
 
-/* Whether the name that the op creates is given to `ino` by a later op that the
- * lost session may have applied. Programs reuse temporary names. */
-static bool is_name_reused(struct session *session,
-                           const struct deferred *deferred,
-                           uint64_t ino)
+bool lost_reply_is_no_loss(const Gabion__Op *op, const Gabion__OpResult *result)
 {
-    const Gabion__Create *create = deferred->op->create;
-    bool is_reused = false;
-
-    LOCK_GUARD(&session->lock);
-    for (const struct deferred *later = TAILQ_NEXT(deferred, link);
-         later != NULL && later->past == PAST_UNKNOWN && !is_reused;
-         later = TAILQ_NEXT(later, link)) {
-        const Gabion__Op *op = later->op;
-
-        is_reused = op->body_case == GABION__OP__BODY_CREATE &&
-                    op->create->ino == ino &&
-                    op->create->parent == create->parent &&
-                    wire_equals(&op->create->name, &create->name);
-    }
-    return is_reused;
-}
-
-bool lost_reply_is_no_loss(struct session *session,
-                           const struct deferred *deferred,
-                           const Gabion__OpResult *result)
-{
-    const Gabion__Op *op = deferred->op;
-
     switch (op_replay(op).excuse) {
-    case EXCUSE_NONE:
-        break;
     case EXCUSE_GONE:
         return result->error == ENOENT || result->error == ENODATA;
     case EXCUSE_NAMED:
         return op->is_late && result->error == EEXIST &&
-               (result->ino == op_other_inode(op) ||
-                (op->body_case == GABION__OP__BODY_CREATE &&
-                 is_name_reused(session, deferred, result->ino)));
+               result->ino == op_other_inode(op);
     case EXCUSE_REMOVED:
         return op->is_late && result->error == ENOENT;
-    case EXCUSE_RENAMED:
-        return op->is_late && result->error == ENOENT &&
-               deferred->past == PAST_UNKNOWN;
-    case EXCUSE_OVERWRITTEN: /* the rename after it checks that */
-        return op->is_late && result->error == EUCLEAN &&
-               deferred->past == PAST_UNKNOWN;
+    default:
+        return false;
     }
-    return false;
 }

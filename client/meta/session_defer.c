@@ -194,8 +194,6 @@ static size_t begin_ops(struct session *session,
     struct deferred *next = TAILQ_FIRST(&shard->queue);
 
     assert(limit > 0 && limit <= shard->n_deferred);
-    /* Such an op probably fails as a repetition. */
-    limit = next->past == PAST_UNKNOWN ? 1 : limit;
     while (n < MIN(limit, is_long ? UNLINKS_MAX : SESSION_MESSAGE_OPS) &&
            size < MESSAGE_BYTES && !is_cancelled_locked(session, next) &&
            begin_one_locked(session, shard, next, n == 0)) {
@@ -312,7 +310,7 @@ static int take_reply(struct session *session,
         }
         complete_first(
             session, shard,
-            lost_reply_is_no_loss(session, first, result) ? 0 : -result->error);
+            lost_reply_is_no_loss(first->op, result) ? 0 : -result->error);
     }
     if (!is_taken) {
         gabion__submit_reply__free_unpacked(reply, NULL);

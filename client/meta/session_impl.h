@@ -141,7 +141,6 @@ enum deferred_past {
     PAST_NONE,      /* it was not sent, or not applied */
     PAST_APPLIED,   /* it is completed without being sent again */
     PAST_FORGOTTEN, /* its receipt is gone, so it counts as refused */
-    PAST_UNKNOWN,   /* the shard makes no receipts, so it is sent again */
 };
 
 /* An entry in a shard's queue: a deferred op, or a synchronous op that must be
@@ -474,8 +473,7 @@ MUST_CHECK int lost_reply_recheck_full(struct session *session,
 
 /* Whether the op's failure loses nothing: the op was applied before, or what
  * it changes is gone. */
-bool lost_reply_is_no_loss(struct session *session,
-                           const struct deferred *deferred,
+bool lost_reply_is_no_loss(const Gabion__Op *op,
                            const Gabion__OpResult *result);
 
 /* session_replay.c ----------------------------------------------------------

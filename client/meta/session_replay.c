@@ -24,62 +24,19 @@
 
 #include "client/meta/session_impl.h"
 
-/* Whether the op gives the renamed file its old name again. */
-static bool restores_name(const Gabion__Op *op, const Gabion__Rename *rename)
-{
-    if (op->body_case == GABION__OP__BODY_LINK) {
-        return op->link->ino == rename->ino &&
-               op->link->parent == rename->parent &&
-               wire_equals(&op->link->name, &rename->name);
-    }
-    return op->body_case == GABION__OP__BODY_RENAME &&
-           op->rename->ino == rename->ino &&
-           op->rename->new_parent == rename->parent &&
-           wire_equals(&op->rename->new_name, &rename->name);
-}
-
-/* Whether the replay creates the file that the op renames, under a name that it
- * does not get back. Only then may the shard remove it: Rename.is_repeated. */
-static bool renames_temporary(const struct deferred *deferred)
-{
-    const Gabion__Rename *rename = deferred->op->rename;
-    const struct deferred *other = deferred;
-
-    while ((other = TAILQ_NEXT(other, link)) != NULL) {
-        if (restores_name(other->op, rename)) {
-            return false;
-        }
-    }
-    other = deferred;
-    while ((other = TAILQ_PREV(other, deferred_queue, link)) != NULL) {
-        if (other->op->body_case == GABION__OP__BODY_CREATE &&
-            other->op->create->ino == rename->ino) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Move an op of a lost session to the new one. The replay must not lease a
  * directory again, because its names are no longer cached. */
 static void take_over(struct deferred *deferred, uint64_t number)
 {
     Gabion__Op *op = deferred->op;
 
+    assert(op->sequence == 0); /* it was not sent, or has been probed */
     deferred->number = number;
     op->is_late = true;
     op->n_seen = deferred->n_seen;
-    if (op->sequence != 0) {
-        deferred->past = PAST_UNKNOWN;
-    }
     op->session = 0;
-    op->sequence = 0;
     if (op->body_case == GABION__OP__BODY_CREATE) {
         op->create->lease = false;
-    }
-    if (op->body_case == GABION__OP__BODY_RENAME && op->rename->replaces != 0) {
-        op->rename->is_repeated =
-            deferred->past == PAST_UNKNOWN && renames_temporary(deferred);
     }
 }
 
@@ -328,7 +285,7 @@ bool session_rename_conflict(struct session *session,
         return pass_flags(session, deferred);
     }
     return result->error == EEXIST && !deferred->has_conflict_name &&
-           !lost_reply_is_no_loss(session, deferred, result) &&
+           !lost_reply_is_no_loss(op, result) &&
            take_conflict_name(session, deferred);
 }
 
