@@ -258,9 +258,8 @@ MUST_CHECK int fs_setattr(const struct fs_caller *caller,
 
 /* Replace the flags of chattr(1) of a regular file or directory. Changes that
  * clients have buffered are committed before the inode becomes protected.
- * Errors: -EOPNOTSUPP an unknown flag, or a feature level below 5; -EPERM the
- * change needs root, or the inode stays immutable; -EBUSY a mount of release
- * 0.4.0 keeps writing to the file */
+ * Errors: -EOPNOTSUPP an unknown flag; -EPERM the change needs root, or the
+ * inode stays immutable; -EBUSY the inode stays leased */
 MUST_CHECK int fs_set_flags(const struct fs_caller *caller,
                             uint64_t ino,
                             uint32_t flags);
@@ -349,8 +348,7 @@ struct fs_created {
 };
 
 /* Create and open a regular file. If `name` is NULL, the file has none until
- * fs_link(), as with O_TMPFILE. Errors: -EEXIST, even without O_EXCL;
- * -EOPNOTSUPP no name, below feature level 5 */
+ * fs_link(), as with O_TMPFILE. Errors: -EEXIST, even without O_EXCL */
 MUST_CHECK int fs_create(const struct fs_caller *caller,
                          uint64_t parent,
                          const char *name,

@@ -22,7 +22,6 @@
  *   -EINVAL        A name is empty, "." or "..", or contains a slash.
  *   -EUCLEAN       A condition does not hold (FS_CONDITION_FAILED).
  *   -E2BIG         An annotation exceeds FS_ANNOTATION_MAX.
- *   -EOPNOTSUPP    The cluster's feature level is too low.
  * After these errors, and those listed with each function, a change has not
  * been applied. After the following ones its outcome is unknown: -ETIMEDOUT,
  * -EHOSTUNREACH, -EINTR, -EIO, -ENOSPC, -EROFS, -EACCES, -ENOKEY, -EPROTO,
@@ -91,13 +90,13 @@ struct fs_info {
     uint64_t ino;
     /* Files: rises when the bytes change, and at no other time. */
     uint64_t content_version;
-    /* Rises when a client sets attributes or xattrs, from feature level 3. */
+    /* Rises when a client sets attributes or xattrs. */
     uint64_t attr_version;
     uint64_t size; /* directories: the number of entries */
     int64_t mtime_ns;
     int64_t ctime_ns;
-    /* When it was last renamed, linked by a mount or restored from the trash,
-     * from feature level 4; or 0. */
+    /* When it was last renamed, linked by a mount or restored from the trash.
+     * It is 0 if that is not recorded. */
     int64_t arrived_ns;
     mode_t mode; /* type and permissions */
     uid_t uid;
@@ -148,8 +147,7 @@ struct fs_properties {
     gid_t gid;
     struct fs_annotation annotation; /* borrowed */
     struct fs_retention retention;   /* only for fs_draft_publish() */
-    /* Drafts only; borrowed, and not minimal. Below feature level 3 the file
-     * gets neither the ACL nor permissions for its group and others. */
+    /* Drafts only; borrowed, and not minimal. */
     struct fs_acl acl;
 };
 
@@ -225,8 +223,7 @@ struct fs_listing {
     struct fs_list_entry *entries;
     size_t n_entries; /* may be below the limit, but is 0 only at the end */
     bool is_end;      /* no further name matches */
-    /* With `wants_directory`: the directory itself. Nodes up to release 0.4.0
-     * leave it zeroed. */
+    /* With `wants_directory`: the directory itself. */
     struct fs_info directory;
 };
 
@@ -478,7 +475,7 @@ MUST_CHECK int fs_whole_retain(struct client *client,
 MUST_CHECK int fs_whole_pin(struct client *client, uint64_t directory);
 
 /* Turn a firm pin into a *loose* one, which binds as well, and has a new number
- * in `fs_info.loose_pin`. Needs feature level 4. */
+ * in `fs_info.loose_pin`. */
 MUST_CHECK int fs_whole_loosen_pin(struct client *client, uint64_t directory);
 
 /* End the pin of a directory if it is still the loose one with this number. */

@@ -47,7 +47,7 @@ MUST_CHECK int bulk_grow_reservation(const struct op_queue *queue,
                                      uint32_t policy,
                                      uint32_t usual);
 
-/* Replace the flags of common/file_flags.h. Needs feature level 5. */
+/* Replace the flags of common/file_flags.h. */
 MUST_CHECK int bulk_set_flags(struct op_queue *queue,
                               uint64_t ino,
                               uint32_t file_flags);

@@ -33,7 +33,6 @@ enum ledger_table {
     LEDGER_OUTCOMES = 15, /* call and step, or commit and 0 */
     LEDGER_FILES = 16,    /* inode */
     LEDGER_PIECES = 17,   /* inode, index */
-    LEDGER_OBJECTS = 18,  /* session, serial */
     LEDGER_LOCKS = 19,    /* inode */
     LEDGER_PLACES = 20,   /* inode, hash of the place */
     LEDGER_DAMAGE = 21,

@@ -49,7 +49,7 @@ struct block_op {
     struct slices *slices;
     /* GET: further gets for the same node, borrowed until done. They are sent
      * in the same RPC and have their results when this op's `done` runs; their
-     * own `done` does not run. Their rc is -ENOSYS if the node ignored them. */
+     * own `done` does not run. */
     struct block_op *const *more;
     size_t n_more;
 

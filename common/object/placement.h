@@ -22,8 +22,8 @@
 #define PLACEMENT_PARTITIONS     4096u
 #define PLACEMENT_PARTITIONS_MAX 32768u
 
-/* Programs below FEATURE_LEVEL_CLASSES support so many nodes, and only the
- * lowest number of partitions. */
+/* Up to this many nodes, a first table with the lowest number of partitions is
+ * computed as in every release, so that all programs agree on it. */
 #define PLACEMENT_LEGACY_NODES_MAX 1024u
 
 #define PLACEMENT_NODES_MAX 4608u /* in a cluster, including dead ones */

@@ -90,8 +90,7 @@ uint32_t policy_least_m(uint32_t policy);
 /* The time without use after which data becomes cold; 0: never. */
 uint32_t policy_cold_after_s(uint32_t policy);
 
-/* Whether the policy names a class or has tiers. Programs below
- * FEATURE_LEVEL_CLASSES reject such a policy. */
+/* Whether the policy names a class or has tiers. */
 bool policy_needs_classes(uint32_t policy);
 
 /* Return the policy of an object with this id and coding. `unit` is as in
