@@ -17,11 +17,6 @@ struct rpc_client *bulk_rpc(const struct client *client)
     return client->rpc;
 }
 
-bool bulk_has_level(const struct client *client, uint32_t feature_level)
-{
-    return map_watch_has_level(client->watch, feature_level);
-}
-
 void bulk_set_undo(struct client *client, bool is_undo)
 {
     client->meta->is_undo = is_undo;

@@ -25,8 +25,6 @@
 struct meta_client *bulk_meta(const struct client *client);
 struct rpc_client *bulk_rpc(const struct client *client);
 
-bool bulk_has_level(const struct client *client, uint32_t feature_level);
-
 /* Whether the following changes undo others, which a full cluster allows. */
 void bulk_set_undo(struct client *client, bool is_undo);
 

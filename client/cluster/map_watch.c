@@ -293,12 +293,6 @@ struct cluster_map *map_watch_newest(struct map_watch *watch)
     return cluster_map_ref(watch->newest);
 }
 
-bool map_watch_has_level(struct map_watch *watch, uint32_t feature_level)
-{
-    LOCK_GUARD(&watch->lock);
-    return watch->newest->feature_level >= feature_level;
-}
-
 void map_watch_refresh(struct map_watch *watch)
 {
     struct cluster_map *known = map_watch_newest(watch);

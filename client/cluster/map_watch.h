@@ -56,9 +56,6 @@ void map_watch_announce(struct map_watch *watch, uint64_t version);
 /* The newest map seen so far, with a reference for the caller. Thread-safe. */
 struct cluster_map *map_watch_newest(struct map_watch *watch);
 
-/* Whether the cluster has this level. Its shards migrate shortly after. */
-bool map_watch_has_level(struct map_watch *watch, uint32_t feature_level);
-
 /* Request the map from each replica of the shard that stores it, and keep the
  * newest for map_watch_newest(). Nodes that do not reply are skipped.
  * Thread-safe. */
