@@ -4,6 +4,8 @@
 #include <stdint.h>
 #include <time.h>
 
+#include "tests/sim/cluster/os/timer.h"
+
 /* A run begins on 15 January 2027. */
 #define EPOCH_NS (1800000000 * SECOND)
 
