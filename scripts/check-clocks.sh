@@ -5,7 +5,7 @@ set -eu -o pipefail
 cd "$(dirname "$0")/.."
 
 page=docs/design/clocks.md
-readers='\b(clock_(real|local)_ns|time\((NULL|0|&)|gettimeofday|timespec_get|X509_(gmtime_adj|cmp_current_time))|CLOCK_REALTIME'
+readers='\b(clock_(real|local)_ns|time\((nullptr|NULL|0|&)|gettimeofday|timespec_get|X509_(gmtime_adj|cmp_current_time))|CLOCK_REALTIME'
 waits='\b(pthread_[a-z_]*timed[a-z_]*|sem_timedwait|cnd_timedwait|mtx_timedlock)\('
 bad=0
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Everything that can be said about the sources without running them: include
-# directions, the manual and its site, format, shellcheck, flake8, mypy, cppcheck, clang-tidy.
-# The files in scripts/lint-exempt are not checked by flake8, mypy and clang-tidy.
+# directions, the use of C23, the manual and its site, format, shellcheck, flake8, mypy, cppcheck, clang-tidy.
+# The files in scripts/lint-exempt are not checked by check-c23, flake8, mypy and clang-tidy.
 #
 #   scripts/lint.sh [--quick] [--no-build]
 #
@@ -25,15 +25,16 @@ for option in "$@"; do
     esac
 done
 
-# With other rules, or without that commit, all files are new.
-[ -z "$since" ] || git diff --quiet "$since" -- .clang-tidy 2>/dev/null || since=
+# Without that commit, all files are new.
+git cat-file -e "$since^{commit}" 2>/dev/null || since=
+[ -z "$since" ] || new=$(scripts/changed-files "$since" | sed 's/\.h$/.c/')
 
 # only_new: filters paths. A source also counts as changed if its header has.
 only_new() {
     if [ -z "$since" ]; then
         cat
     else
-        grep -xFf <({ git diff --name-only "$since" && git ls-files -o --exclude-standard; } | sed 's/\.h$/.c/') || true
+        grep -xFf <(echo "$new") || true
     fi
 }
 
@@ -55,6 +56,8 @@ echo "lint: includes"
 scripts/check-includes.sh
 scripts/check-clocks.sh
 scripts/check-ops.sh
+echo "lint: C23"
+scripts/check-c23
 echo "lint: docs"
 scripts/check-docs
 mkdocs build --quiet --strict
@@ -73,16 +76,20 @@ dir=build-lint
 # Generated headers must exist before any source can be parsed.
 git ls-files '*.proto' | sed 's/proto$/pb-c.h/' | xargs ninja -C $dir --quiet
 
-echo "lint: cppcheck" # Debian 12's knows no later standard than C11, but parses these sources
+# Debian 12's knows no later standard than C11, hence the last two macros. It stops at the #error of a
+# generated header, and so checks only the sources that include none.
+echo "lint: cppcheck"
 git ls-files -co --exclude-standard '*.c' ':!tests' ':!packaging' | only_new | xargs -r cppcheck --quiet --std=c11 --error-exitcode=1 \
     --inline-suppr -j "$(nproc)" --enable=warning,performance,portability --library=posix \
     --suppress=missingIncludeSystem --suppress=unknownMacro --suppress='*:*.pb-c.h' \
     --suppress=readdirCalled `# glibc's is safe on streams of one's own` \
     --suppress=getcontextCalled --suppress=makecontextCalled `# glibc keeps them` \
     --include="/usr/include/$(uname -m)-linux-gnu/sys/queue.h" \
-    -D_GNU_SOURCE -I. -I$dir
+    -I. -I$dir -D_GNU_SOURCE -Dnullptr=NULL '-Dconstexpr=static const'
 
 echo "lint: clang-tidy"
+# With other rules, all files are new. The lines that only permit notations of C23 do not count.
+[ -z "$since" ] || [ -z "$(git diff -I 'named-parameter|ConstexprVariable' "$since" -- .clang-tidy | grep '^@@')" ] || since=
 tidy=(clang-tidy-22 --quiet -p "$dir"
     --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang "--extra-arg=max-nodes=$max_nodes")
 # Otherwise it prepares thousands of corrections of generated names for each file, and then discards them.

@@ -43,7 +43,7 @@ MESSAGE = re.compile(r'Gabion__(Saved\w+)')
 STORES_RECORD = re.compile(r'ledger_put|struct ledger_record\b')
 
 # For speed, files and functions that do not match are skipped.
-RELEVANT_FILE = re.compile(r'^\w[^(\n]*[=;{]|^static [A-Z]', re.M)
+RELEVANT_FILE = re.compile(r'^(?!constexpr|enum :)\w[^(\n]*[=;{]|^static [A-Z]', re.M)
 RELEVANT_CODE = re.compile(r'Gabion__Saved|SAVED_(NEW|ADD)|\bsaved(->|\.\w)|^ +static |' +
                            STORES_RECORD.pattern, re.M)
 
