@@ -1,6 +1,7 @@
 #include "common/array.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,9 +10,10 @@
 static int resize(void *array, size_t n, size_t size)
 {
     void *items;
+    size_t total;
 
     memcpy(&items, array, sizeof items);
-    items = n <= SIZE_MAX / size ? realloc(items, n * size) : NULL;
+    items = ckd_mul(&total, n, size) ? NULL : realloc(items, total);
     if (items == NULL) {
         return -ENOMEM;
     }
@@ -21,7 +23,7 @@ static int resize(void *array, size_t n, size_t size)
 
 static size_t doubled(size_t n)
 {
-    return n <= SIZE_MAX / 2 ? 2 * n : SIZE_MAX;
+    return ckd_mul(&n, n, 2u) ? SIZE_MAX : n;
 }
 
 int array_reserve(void *array, size_t *capacity, size_t n, size_t size)

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <malloc.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 
 #define ALIGNMENT 64u
@@ -15,10 +16,10 @@ static uint8_t *allocate_data(size_t size)
     uint8_t *start;
     size_t skipped;
 
-    if (size > SIZE_MAX - 2 * (size_t)ALIGNMENT) {
+    if (ckd_add(&size, size, 2 * ALIGNMENT - 1)) {
         return NULL;
     }
-    start = malloc((size + 2 * (size_t)ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT);
+    start = malloc(size / ALIGNMENT * ALIGNMENT);
     if (start == NULL) {
         return NULL;
     }

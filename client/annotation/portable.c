@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/bounds.h"
 #include "common/crypto/digest.h"
 #include "common/memory/arena.h"
 #include "common/object/compression.h"
@@ -52,7 +53,7 @@ struct pass {
 /* Errors: -EBADMSG the file is too short */
 static int digest_part(struct pass *pass, uint64_t size, uint8_t *ret_md5)
 {
-    if (size > pass->size - pass->offset) {
+    if (!bounds_contain(pass->size, pass->offset, size)) {
         return -EBADMSG;
     }
     for (uint64_t end = pass->offset + size; pass->offset < end;) {

@@ -8,6 +8,7 @@
 
 #include "cluster/map/slot_set.h"
 #include "common/array.h"
+#include "common/bounds.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/parallel.h"
 #include "proto/stubs.pb-c.h"
@@ -132,8 +133,8 @@ static int visit_page(const Gabion__ChangedRangesReply *page,
     for (size_t i = 0; rc == 0 && i < page->n_range; i++) {
         const Gabion__ChangedRange *range = page->range[i];
 
-        if (range->offset < offset || range->offset >= end ||
-            range->length == 0 || range->length > end - range->offset) {
+        if (range->offset < offset || range->length == 0 ||
+            !bounds_contain(end, range->offset, range->length)) {
             return -EPROTO;
         }
         offset = range->offset + range->length;

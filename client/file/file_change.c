@@ -9,6 +9,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/bounds.h"
+
 #include "client/api/call_step.h"
 #include "client/api/snapshot_id.h"
 #include "client/file/file_impl.h"
@@ -152,8 +154,7 @@ static int check_allocate(uint64_t offset, uint64_t length, unsigned how)
     if (length == 0 || how < ALLOCATE_EXTEND || how > ALLOCATE_KEEP) {
         return -EINVAL;
     }
-    return offset > FILE_SIZE_MAX || length > FILE_SIZE_MAX - offset ? -EFBIG
-                                                                     : 0;
+    return bounds_contain(FILE_SIZE_MAX, offset, length) ? 0 : -EFBIG;
 }
 
 int file_allocate(struct file *file,

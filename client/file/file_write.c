@@ -25,6 +25,7 @@
 #include <assert.h>
 #include <sys/param.h>
 
+#include "common/bounds.h"
 #include "common/object/policy.h"
 
 #include "client/api/call_step.h"
@@ -302,7 +303,7 @@ static int try_write(struct file *file, struct request *request, bool append_to)
         }
         request->offset = file_view_size(&file->view);
     }
-    if (request->offset > FILE_SIZE_MAX - request->length) {
+    if (!bounds_contain(FILE_SIZE_MAX, request->offset, request->length)) {
         return -EFBIG;
     }
     end = request->offset + request->length;
@@ -428,7 +429,7 @@ int file_write(struct file *file,
 {
     int rc;
 
-    if (!append && offset > FILE_SIZE_MAX - length) {
+    if (!append && !bounds_contain(FILE_SIZE_MAX, offset, length)) {
         return -EFBIG;
     }
     admit(file, append ? UINT64_MAX : offset, length);

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
+#include "common/bounds.h"
 #include "common/crypto/inline_cipher.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
@@ -82,7 +83,7 @@ static struct spool_file *find_place(const struct journal *journal,
         file = journal->spool != NULL ? spool_next(journal->spool, file) : NULL;
     } while (file != NULL && file->number != place->file);
     return file != NULL &&
-                   (size_t)place->offset + place->length <= file->size &&
+                   bounds_contain(file->size, place->offset, place->length) &&
                    checksum_crc32c(file->bytes + place->offset,
                                    place->length) == place->checksum
                ? file

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
+#include "common/bounds.h"
 
 #include "client/meta/borrow.h"
 #include "client/whole/whole_impl.h"
@@ -29,8 +30,7 @@ static int copy_from(struct fs_draft *draft,
     if (source->content_version != range->content_version) {
         return -ESTALE;
     }
-    if (range->offset > source->size ||
-        range->length > source->size - range->offset) {
+    if (!bounds_contain(source->size, range->offset, range->length)) {
         return -EINVAL;
     }
     bytes = malloc(COPY_SIZE);

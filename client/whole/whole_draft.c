@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "cluster/meta/ino.h"
+#include "common/bounds.h"
 
 #include "client/whole/whole_impl.h"
 
@@ -54,7 +55,7 @@ int whole_draft_check(const struct fs_draft *draft, uint64_t size)
     if (draft->is_complete) {
         return -EINVAL;
     }
-    return size > INT64_MAX - draft->size ? -EFBIG : 0;
+    return bounds_contain(INT64_MAX, draft->size, size) ? 0 : -EFBIG;
 }
 
 /* The inode is held before it exists, so that no heartbeat releases it. */

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/bounds.h"
 #include "proto/wire.h"
 
 #include "client/file/layout_read.h"
@@ -243,8 +244,8 @@ int fs_reader_read(struct fs_reader *reader,
 {
     int rc = 0;
 
-    if (!S_ISREG(reader->info.mode) || offset > reader->info.size ||
-        size > reader->info.size - offset) {
+    if (!S_ISREG(reader->info.mode) ||
+        !bounds_contain(reader->info.size, offset, size)) {
         return -EINVAL;
     }
     if (reader->inode != NULL) {

@@ -10,6 +10,7 @@
 #include "cluster/meta/feed_record.h"
 #include "cluster/meta/op_table.h"
 #include "cluster/validate/validate_internal.h"
+#include "common/bounds.h"
 #include "common/crypto/inline_cipher.h"
 #include "common/file_flags.h"
 #include "common/object/ec.h"
@@ -79,11 +80,10 @@ static int validate_file_size(uint64_t size, struct errmsg *msg)
 
 int validate_range(uint64_t offset, uint64_t length, struct errmsg *msg)
 {
-    return REQUIRE(length > 0 && offset <= FILE_OFFSET_MAX &&
-                       length <= FILE_OFFSET_MAX - offset,
-                   msg,
-                   "invalid file range: offset %" PRIu64 ", length %" PRIu64,
-                   offset, length);
+    return REQUIRE(
+        length > 0 && bounds_contain(FILE_OFFSET_MAX, offset, length), msg,
+        "invalid file range: offset %" PRIu64 ", length %" PRIu64, offset,
+        length);
 }
 
 int validate_packed_policy(uint32_t policy, struct errmsg *msg)
@@ -227,10 +227,10 @@ static int validate_extent(const Gabion__Extent *extent,
                        extent->object, n_objects);
     }
     object = objects[extent->object - 1];
-    return REQUIRE(extent->data.len == 0 && extent->stream == 0 &&
-                       extent->length <= object->size &&
-                       extent->object_offset <= object->size - extent->length,
-                   msg, "extent exceeds its object or also has inline data");
+    return REQUIRE(
+        extent->data.len == 0 && extent->stream == 0 &&
+            bounds_contain(object->size, extent->object_offset, extent->length),
+        msg, "extent exceeds its object or also has inline data");
 }
 
 /* The extents must be valid, ascending and disjoint. */

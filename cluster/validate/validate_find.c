@@ -1,6 +1,7 @@
 /* Validation of the requests that list or search a shard's objects, extents,
  * names and cross-shard references, and of their replies. */
 #include "cluster/validate/validate_internal.h"
+#include "common/bounds.h"
 
 /* Without progress, the caller would request the same page forever. */
 static int check_progress(bool has_advanced, struct errmsg *msg)
@@ -77,11 +78,11 @@ int validate_found_extents(const Gabion__FindExtentsRequest *request,
         const Gabion__FoundExtent *extent = reply->extent[i];
 
         rc = REQUIRE(validate_is_inode(extent->ino) && extent->length > 0 &&
-                         extent->length <= OBJECT_SIZE_MAX &&
-                         extent->offset <= FILE_OFFSET_MAX - extent->length &&
+                         bounds_contain(FILE_OFFSET_MAX, extent->offset,
+                                        extent->length) &&
                          extent->object < request->n_object &&
-                         extent->object_offset <=
-                             OBJECT_SIZE_MAX - extent->length,
+                         bounds_contain(OBJECT_SIZE_MAX, extent->object_offset,
+                                        extent->length),
                      msg, "extent is out of range");
     }
     if (rc == 0) {

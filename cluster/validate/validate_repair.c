@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "cluster/validate/validate_internal.h"
+#include "common/bounds.h"
 #include "common/object/ec.h"
 #include "common/object/objio.h"
 
@@ -73,10 +74,10 @@ static int validate_piece(const Gabion__MovedPiece *piece,
     }
     return rc != 0
                ? rc
-               : REQUIRE(
-                     piece->old < n_old && piece->length <= OBJECT_SIZE_MAX &&
-                         piece->old_offset <= OBJECT_SIZE_MAX - piece->length,
-                     msg, "moved range exceeds its source object");
+               : REQUIRE(piece->old < n_old &&
+                             bounds_contain(OBJECT_SIZE_MAX, piece->old_offset,
+                                            piece->length),
+                         msg, "moved range exceeds its source object");
 }
 
 static int validate_packed(const Gabion__MoveExtents *op, struct errmsg *msg)

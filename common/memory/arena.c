@@ -39,7 +39,7 @@ struct arena_cleanup {
 static char *add_chunk(struct arena *arena, size_t size)
 {
     struct arena_chunk *chunk =
-        size <= SIZE_MAX / 2 ? malloc(sizeof *chunk + size) : NULL;
+        ckd_add(&size, size, sizeof *chunk) ? NULL : malloc(size);
 
     if (chunk == NULL) {
         out_of_memory();

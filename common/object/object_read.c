@@ -3,6 +3,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "common/bounds.h"
 #include "common/clock.h"
 #include "common/memory/slices.h"
 #include "common/object/compressed_read.h"
@@ -261,8 +262,8 @@ int objio_read(struct objio *objio,
                size_t length,
                uint8_t *target)
 {
-    if (!object_is_valid(object) || offset > object->size ||
-        length > object->size - offset) {
+    if (!object_is_valid(object) ||
+        !bounds_contain(object->size, offset, length)) {
         return -EINVAL;
     }
     if (object_is_compressed(object)) {

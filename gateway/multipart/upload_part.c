@@ -2,6 +2,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/bounds.h"
+
 #include "gateway/auth/payload.h"
 #include "gateway/bucket/page.h"
 #include "gateway/http/text.h"
@@ -111,7 +113,7 @@ static enum s3_error choose_range(struct s3_request *request,
                        "bytes=FIRST-LAST, not '%s'.",
                        text);
     }
-    if (ret_range->offset + ret_range->length > size) {
+    if (!bounds_contain(size, ret_range->offset, ret_range->length)) {
         return s3_fail(request, S3_INVALID_RANGE,
                        "The range '%s' exceeds the source of %" PRIu64
                        " bytes.",

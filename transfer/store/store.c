@@ -1,5 +1,6 @@
 #include <errno.h>
 #include <limits.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,12 +14,14 @@
 
 int store_buffer_add(struct store_buffer *buffer, const void *data, size_t size)
 {
-    int rc =
-        ARRAY_RESERVE(&buffer->data, &buffer->capacity, buffer->size + size);
+    size_t total;
+    int rc = ckd_add(&total, buffer->size, size)
+                 ? -ENOMEM
+                 : ARRAY_RESERVE(&buffer->data, &buffer->capacity, total);
 
     if (rc == 0 && size > 0) {
         memcpy(buffer->data + buffer->size, data, size);
-        buffer->size += size;
+        buffer->size = total;
     }
     return rc;
 }

@@ -4,6 +4,7 @@
 #include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -444,8 +445,10 @@ static const char *check_order(struct stream_reader *reader,
         record->offset < reader->offset) {
         return "a range of a file is out of order";
     }
-    reader->offset = record->offset + record->length;
-    return reader->offset > reader->end ? "a range is outside its file" : NULL;
+    return ckd_add(&reader->offset, record->offset, record->length) ||
+                   reader->offset > reader->end
+               ? "a range is outside its file"
+               : NULL;
 }
 
 void stream_reader_select(struct stream_reader *reader, const bool *wanted)

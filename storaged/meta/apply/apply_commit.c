@@ -30,6 +30,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "common/bounds.h"
 #include "common/crypto/inline_cipher.h"
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply_feed.h"
@@ -118,8 +119,8 @@ static int check_not_garbage(const struct apply *apply,
 static bool is_extent_valid(const Gabion__CommitWrites *op,
                             const Gabion__Extent *extent)
 {
-    if (extent->length == 0 || extent->offset > FILE_SIZE_MAX ||
-        extent->length > FILE_SIZE_MAX - extent->offset) {
+    if (extent->length == 0 ||
+        !bounds_contain(FILE_SIZE_MAX, extent->offset, extent->length)) {
         return false;
     }
     if (extent->object == 0) {
@@ -131,9 +132,8 @@ static bool is_extent_valid(const Gabion__CommitWrites *op,
                inline_position_is_valid(&place);
     }
     return extent->object <= op->n_object && extent->data.len == 0 &&
-           extent->length <= op->object[extent->object - 1]->size &&
-           extent->object_offset <=
-               op->object[extent->object - 1]->size - extent->length;
+           bounds_contain(op->object[extent->object - 1]->size,
+                          extent->object_offset, extent->length);
 }
 
 bool apply_write_changes_nothing(const Gabion__FileWrite *file)
@@ -153,8 +153,8 @@ static bool is_exempt(const struct apply *apply, const Gabion__FileWrite *file)
 static bool are_ranges_valid(Gabion__ByteRange *const *ranges, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        if (ranges[i]->offset > FILE_SIZE_MAX ||
-            ranges[i]->length > FILE_SIZE_MAX - ranges[i]->offset) {
+        if (!bounds_contain(FILE_SIZE_MAX, ranges[i]->offset,
+                            ranges[i]->length)) {
             return false;
         }
     }

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "common/bounds.h"
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply_privileges.h"
 #include "storaged/meta/db/meta_cut.h"
@@ -75,7 +76,7 @@ static int check_allocate(const Gabion__Allocate *op,
         op->length == 0) {
         return -EINVAL;
     }
-    if (op->offset > FILE_SIZE_MAX || op->length > FILE_SIZE_MAX - op->offset) {
+    if (!bounds_contain(FILE_SIZE_MAX, op->offset, op->length)) {
         return -EFBIG;
     }
     return apply_file_check_regular(inode, -ENODEV);
@@ -192,7 +193,7 @@ static int check_clone(const Gabion__Clone *op,
     } else if (length > source->size - op->source_offset) {
         length = source->size - op->source_offset;
     }
-    if (op->offset > FILE_SIZE_MAX || length > FILE_SIZE_MAX - op->offset) {
+    if (!bounds_contain(FILE_SIZE_MAX, op->offset, length)) {
         return -EFBIG;
     }
     if (op->source == op->ino && op->offset < op->source_offset + length &&
