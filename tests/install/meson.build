@@ -20,6 +20,7 @@ test('quick_build', files('quick_build.sh'), suite: 'install', timeout: 120)
 test('release', files('release.sh'), suite: 'install', timeout: 120)
 test('manual', files('manual.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 120)
 test('skips', files('skips.sh'), suite: 'install', timeout: 120)
+test('lint', files('lint.sh'), suite: 'install', timeout: 120)
 # scripts/soak runs more seeds, and scripts/test kernels some in guests.
 foreach seed : ['1', '2', '3', '61']
   test('machines_' + seed, files('machines.sh'), args: [meson.project_build_root()], env: {'SEED': seed},
