@@ -8,7 +8,7 @@
 #include "cluster/calls/cluster_client.h"
 #include "cluster/map/cluster_aliases.h"
 #include "cluster/map/cluster_reuse.h"
-#include "cluster/map/legacy_map.h"
+#include "cluster/map/level_floor.h"
 #include "cluster/map/map_delta.h"
 #include "common/clock.h"
 #include "common/container.h"
@@ -17,6 +17,7 @@
 #include "proto/cluster.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/access/access.h"
+#include "storaged/access/old_programs.h"
 
 #define WAIT_MS_MAX 60000u /* upper limit of a long poll */
 
@@ -67,13 +68,13 @@ static int check_request(const struct cluster_service *service,
     return 0;
 }
 
-static void refuse(struct rpc_request *rpc, int error, struct errmsg *msg)
+static void refuse(struct rpc_request *rpc, int error, char *detail)
 {
     Gabion__GetMapReply reply;
 
     gabion__get_map_reply__init(&reply);
     reply.error = error;
-    reply.detail = msg->text;
+    reply.detail = detail;
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
@@ -236,11 +237,14 @@ static void reply_with_map(struct cluster_service *service,
     bool needs_map = request->known < map->version && !request->version_only;
     Gabion__ClusterMap *message = NULL;
     struct errmsg msg = { "" };
-    int error = -legacy_map_check_level(map, request->feature_level, &msg);
     Gabion__GetMapReply reply;
 
-    if (error != 0) {
-        refuse(rpc, error, &msg);
+    /* Nodes must follow the map at any level. A program that starts repeats its
+     * request after this error. */
+    if (request->known == 0 && level_floor_is_pending(map)) {
+        errmsg_set(&msg, "the cluster has not finished its upgrade: upgrade "
+                         "and start all its nodes, and see their logs");
+        refuse(rpc, ETIMEDOUT, msg.text);
         return;
     }
     if (request->takes_delta) {
@@ -256,12 +260,9 @@ static void reply_with_map(struct cluster_service *service,
             rpc_reject(rpc, -ENOMEM, "out of memory");
             return;
         }
-        reply.error =
-            request->follows_slots ? 0 : -legacy_map_convert(message, &msg);
     }
     reply.version = map->version;
-    reply.detail = msg.text;
-    reply.map = reply.error == 0 ? message : NULL;
+    reply.map = message;
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
     gabion__cluster_map__free_unpacked(message, NULL);
 }
@@ -314,6 +315,18 @@ static void start_poll(struct cluster_service *service,
     map_tracker_wait(service->maps, &long_poll->wait);
 }
 
+/* A program that starts prints the detail of a reply. One that follows the map
+ * logs only a denial of access. */
+static void refuse_old(struct rpc_request *rpc,
+                       const Gabion__GetMapRequest *request)
+{
+    if (request->known == 0) {
+        refuse(rpc, EPROTONOSUPPORT, old_programs_refuse(rpc));
+    } else {
+        rpc_reject(rpc, -EACCES, old_programs_refuse(rpc));
+    }
+}
+
 static void handle_get_map(struct rpc_request *rpc, void *context)
 {
     const Gabion__GetMapRequest *request =
@@ -323,7 +336,9 @@ static void handle_get_map(struct rpc_request *rpc, void *context)
     int error = check_request(service, request, &msg);
 
     if (error != 0) {
-        refuse(rpc, error, &msg);
+        refuse(rpc, error, msg.text);
+    } else if (request->feature_level < FEATURE_LEVEL_FLOOR) {
+        refuse_old(rpc, request);
     } else if (request->wait_ms > 0 && request->known > 0) {
         start_poll(service, rpc, request);
     } else {

@@ -2,12 +2,14 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/calls/routes.h"
+#include "cluster/map/level_floor.h"
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "common/rpc/grpc/rpc_texts.h"
 #include "common/thread/backoff.h"
@@ -17,6 +19,8 @@
 /* The time limit for one seed, and the pause after all have been tried. */
 #define SEED_MS  1500
 #define PAUSE_MS 200
+
+#define NODE_MS 1000
 
 /* A host that is off delays the call to each of its nodes. After a failure that
  * took SLOW_MS, BATCH_GROWTH times as many seeds are therefore called at once.
@@ -42,12 +46,14 @@ int cluster_client_new(const char *path,
     return rc;
 }
 
+/* Errors: -ENOPROTOOPT the map is below the floor; those of the reply */
 static int decode_reply(const Gabion__GetMapReply *reply,
                         const char *seed,
                         struct cluster_map **ret_map,
                         struct errmsg *msg)
 {
     struct errmsg why = { "" };
+    struct cluster_map *map;
     int rc;
 
     if (reply->error != 0) {
@@ -60,11 +66,24 @@ static int decode_reply(const Gabion__GetMapReply *reply,
         errmsg_set(msg, "%s replied without a cluster map", seed);
         return -EINVAL;
     }
-    rc = cluster_map_decode(reply->map, ret_map, &why);
+    rc = cluster_map_decode(reply->map, &map, &why);
     if (rc != 0) {
         errmsg_set(msg, "%s sent an invalid cluster map: %s", seed, why.text);
+        return rc;
     }
-    return rc;
+    /* A node of this release would have withheld such a map. */
+    if (level_floor_is_pending(map)) {
+        errmsg_set(
+            msg,
+            "the cluster at %s is older than release " LEVEL_FLOOR_RELEASE
+            " (feature level %" PRIu32 "): stop all its programs, "
+            "upgrade its nodes, and start them again",
+            seed, map->feature_level);
+        cluster_map_unref(map);
+        return -ENOPROTOOPT;
+    }
+    *ret_map = map;
+    return 0;
 }
 
 /* A hint about the cause, derived from rpc_call_reason(). */
@@ -135,6 +154,9 @@ struct batch {
     size_t first; /* the index of the first seed */
     size_t n;
     size_t n_finished;
+    /* Of all batches so far: */
+    bool has_reply;    /* the message is about a node that is up */
+    bool is_upgrading; /* a node has asked for patience */
 };
 
 /* rpc_call.done. The first map cancels the other calls. A refusal does not,
@@ -142,7 +164,8 @@ struct batch {
 static void on_finished(struct rpc_call *call)
 {
     const Gabion__GetMapReply *reply = (const Gabion__GetMapReply *)call->reply;
-    bool has_map = call->rc == 0 && reply->error == 0;
+    bool has_map = call->rc == 0 && reply->error == 0 && reply->map != NULL &&
+                   reply->map->feature_level >= FEATURE_LEVEL_FLOOR;
     struct batch *batch = call->context;
 
     batch->n_finished++;
@@ -193,9 +216,10 @@ static int run_batch(struct rpc_client *rpc,
     return batch->n > 0 ? 0 : rc;
 }
 
+/* A node that has missed the upgrade does not speak for the others. */
 static bool is_transient(int rc)
 {
-    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT;
+    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -ENOPROTOOPT;
 }
 
 /* Return the first result of the batch that is not transient, or else update
@@ -213,11 +237,15 @@ static int take_result(const struct cluster_query *query,
         if (is_transient(rc) && call->rc == 0) {
             rc = decode_reply((const Gabion__GetMapReply *)call->reply, seed,
                               ret_map, msg);
+            batch->has_reply = true;
+            batch->is_upgrading |= rc == -ETIMEDOUT;
         } else if (is_transient(rc) && call->rc != -ECANCELED) {
             log_debug("cannot get the cluster map seed=%s error=%s", seed,
                       err_text(call->rc));
             /* A timeout names no cause, and the deadline may have caused it. */
-            if (call->rc != -ETIMEDOUT || rc != -EHOSTUNREACH) {
+            if (!is_transient(call->rc) ||
+                (!batch->has_reply &&
+                 (call->rc != -ETIMEDOUT || rc != -EHOSTUNREACH))) {
                 rc = call->rc;
                 describe_failure(query, seed, rc, rpc_call_reason(call), msg);
             }
@@ -250,12 +278,35 @@ int cluster_client_get_map(struct rpc_client *rpc,
         }
         batch.first = (batch.first + batch.n) % query->n_seeds;
         if (!is_transient(rc) || clock_mono_ms() >= backoff.deadline_ms ||
-            (batch.first == 0 && backoff_wait(&backoff) != 0)) {
+            (batch.first == 0 && ((batch.has_reply && !batch.is_upgrading) ||
+                                  backoff_wait(&backoff) != 0))) {
             break;
         }
     }
     if (rc == 0) {
         link_faults_watch(rpc, *ret_map, 0);
     }
+    return rc == -ENOPROTOOPT ? -EPROTONOSUPPORT : rc;
+}
+
+int cluster_client_get_newer(struct rpc_client *rpc,
+                             const struct cluster_node *node,
+                             uint64_t cluster,
+                             uint64_t known,
+                             struct cluster_map **ret_map)
+{
+    Gabion__GetMapReply *reply;
+    int rc = CALL_GET_MAP(TO_NODE(rpc, cluster, node, NODE_MS), &reply,
+                          .protocol = CLUSTER_PROTOCOL, .follows_slots = true,
+                          .feature_level = FEATURE_LEVEL_MAX, .known = known);
+
+    assert(known > 0);
+    if (rc == 0) {
+        rc = reply->map != NULL && reply->map->id == cluster &&
+                     reply->map->version > known
+                 ? cluster_map_decode(reply->map, ret_map, NULL)
+                 : -EALREADY;
+    }
+    gabion__get_map_reply__free_unpacked(reply, NULL);
     return rc;
 }

@@ -34,9 +34,15 @@ struct cluster_query {
  * time. On success the caller owns a reference to `*ret_map`. On failure `msg`
  * describes the last error, preferring any other to a timeout.
  *
+ * The caller may assume FEATURE_LEVEL_FLOOR, although the map of a cluster that
+ * has not formed yet shows no level. The call waits for a cluster whose nodes
+ * have been upgraded and are migrating to that level.
+ *
  * Errors: -EHOSTUNREACH     No seed replies (also -ETIMEDOUT).
+ *         -ETIMEDOUT        The cluster is still migrating.
  *         -ESTALE           The node belongs to another cluster.
- *         -EPROTONOSUPPORT  The node uses another protocol version.
+ *         -EPROTONOSUPPORT  The node uses another protocol version, or the
+ *                           cluster runs a release below the floor.
  *         -EACCES           The node rejects this identity.
  *         -EPERM            The seed is on another machine, and the client has
  *                           no identity.
@@ -46,3 +52,13 @@ MUST_CHECK int cluster_client_get_map(struct rpc_client *rpc,
                                       const struct cluster_query *query,
                                       struct cluster_map **ret_map,
                                       struct errmsg *msg);
+
+/* For nodes: request another node's map once, at any feature level, if its
+ * version exceeds `known`, which is not 0. The caller owns a reference to it.
+ * Errors: -EALREADY the node has no such map; those of the call and of
+ * cluster_map_decode() */
+MUST_CHECK int cluster_client_get_newer(struct rpc_client *rpc,
+                                        const struct cluster_node *node,
+                                        uint64_t cluster,
+                                        uint64_t known,
+                                        struct cluster_map **ret_map);

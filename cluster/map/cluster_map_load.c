@@ -360,7 +360,7 @@ static int place(const struct cluster_conf *conf, struct cluster_map *draft)
     if (conf->n_nodes > PLACEMENT_LEGACY_NODES_MAX) {
         shape = placement_shape_for(conf->n_nodes,
                                     draft->policy.k + draft->policy.m);
-        draft->client_level = FEATURE_LEVEL_CLASSES;
+        draft->client_level = FEATURE_LEVEL_FLOOR;
     }
     rc = conf->needs_placement || conf->n_nodes <= TOPOLOGY_SMALL_MAX
              ? placement_new_shaped(nodes, conf->n_nodes, shape,

@@ -9,6 +9,7 @@ storaged_sources += files(
   'identity_renewer.c',
   'key_guard.c',
   'mirror_guard.c',
+  'old_programs.c',
   'throttle.c',
   'visibility.c',
 )

@@ -193,7 +193,7 @@ int formation_file_restore(const char *dir,
     choice->agreed = true;
     choice->joins = true;
     choice->map->version = 2; /* as that of every first map */
-    choice->map->feature_level = FEATURE_LEVEL_BASE;
+    choice->map->feature_level = FEATURE_LEVEL_FLOOR;
     rc = formation_file_save(dir, choice);
     gabion__formation__free_unpacked(choice, NULL);
     return rc;

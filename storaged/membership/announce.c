@@ -10,8 +10,7 @@
 #include "common/feature.h"
 #include "common/log.h"
 
-#define CALL_MS    5000
-#define GET_MAP_MS 1000
+#define CALL_MS 5000
 
 static bool is_registered(const struct announce *announce,
                           const struct cluster_map *map)
@@ -52,27 +51,6 @@ static int call_leader(struct announce *announce, const struct cluster_map *map)
     return rc;
 }
 
-/* Return the node's map if it is newer than `known`, otherwise NULL. */
-static struct cluster_map *get_newer_map(struct rpc_client *rpc,
-                                         const struct cluster_node *node,
-                                         const struct cluster_map *known)
-{
-    struct cluster_map *newer = NULL;
-    Gabion__GetMapReply *reply;
-    int rc = CALL_GET_MAP(TO_NODE(rpc, known->id, node, GET_MAP_MS), &reply,
-                          .protocol = CLUSTER_PROTOCOL, .follows_slots = true,
-                          .feature_level = FEATURE_LEVEL_MAX,
-                          .known = known->version);
-
-    if (rc != 0 || reply->map == NULL || reply->map->id != known->id ||
-        reply->map->version <= known->version ||
-        cluster_map_decode(reply->map, &newer, NULL) != 0) {
-        newer = NULL;
-    }
-    gabion__get_map_reply__free_unpacked(reply, NULL);
-    return newer;
-}
-
 /* Query the nodes of `list`, which is `map` or another one. In the latter case,
  * skip those that `map` has. In a large cluster, each attempt continues the
  * search with a few nodes. Returns a map that is newer than `map`, or NULL. */
@@ -92,8 +70,10 @@ static struct cluster_map *search_among(const struct announce *announce,
                          list->n_nodes];
 
         if (node->id != announce->node &&
-            (list == map || cluster_map_node(map, node->id) == NULL)) {
-            newer = get_newer_map(announce->rpc, node, map);
+            (list == map || cluster_map_node(map, node->id) == NULL) &&
+            cluster_client_get_newer(announce->rpc, node, map->id, map->version,
+                                     &newer) != 0) {
+            newer = NULL;
         }
     }
     return newer;

@@ -118,10 +118,17 @@ int map_place_store(const struct placement *placement,
     return is_equal ? -EALREADY : 0;
 }
 
-/* The table grows with the cluster, once no older program can have the map. */
+void map_place_allow_growth(Gabion__ClusterMap *map)
+{
+    if (map->n_node > PLACEMENT_LEGACY_NODES_MAX || map->n_class_table > 0 ||
+        map->n_hot_tier > 0) {
+        map->client_level = FEATURE_LEVEL_FLOOR;
+    }
+}
+
 static uint32_t count_partitions(const Gabion__ClusterMap *map)
 {
-    return map->client_level >= FEATURE_LEVEL_CLASSES
+    return map->client_level != 0
                ? placement_shape_for(map_place_count_usable(map),
                                      map->policy->k + map->policy->m)
                      .n_partitions

@@ -62,3 +62,7 @@ MUST_CHECK int map_place_add_policy(Gabion__ClusterMap *map,
  * Errors: -EALREADY nothing would change; -ENOMEM, -EIO the caller must discard
  *         the map */
 MUST_CHECK int map_rearrange(Gabion__ClusterMap *map);
+
+/* Let the table grow with the cluster from now on, if that has classes, tiers
+ * or very many nodes. The map records this in its client_level. */
+void map_place_allow_growth(Gabion__ClusterMap *map);

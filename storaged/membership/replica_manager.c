@@ -7,6 +7,7 @@
 
 #include "cluster/calls/routes.h"
 #include "cluster/map/id_list.h"
+#include "cluster/map/level_floor.h"
 #include "cluster/map/topology.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
@@ -144,7 +145,7 @@ static bool reconcile_shard(struct replica_manager *manager,
             config->reclaimed(config->context, shard->id);
             /* A follower polls too: it may be elected before the migration. */
             return !config->migrate(config->context, shard->id,
-                                    map->feature_level);
+                                    level_floor_target(map));
         }
         if (view.replica == config->recovered(config->context, shard->id)) {
             reclaim(manager, map, shard->id, view.replica);
@@ -175,9 +176,10 @@ static int64_t reconcile_all(void *context)
         cluster_map_node(map, config->announce.node);
     bool is_own =
         node != NULL && node->incarnation == config->announce.incarnation;
-    bool is_busy = false;
+    bool is_busy;
 
     config->open_dormant(config->context);
+    is_busy = config->mute_old(config->context, map);
     for (size_t i = 0; i < map->n_shards; i++) {
         const struct cluster_shard *shard = &map->shards[i];
 

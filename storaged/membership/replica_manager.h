@@ -30,6 +30,10 @@ struct replica_manager_config {
      * and those that could not be opened or deleted. */
     void (*open_dormant)(void *context);
 
+    /* Keep nodes of releases below the floor out of the shards that have not
+     * migrated yet. Returns whether there are such shards. */
+    bool (*mute_old)(void *context, const struct cluster_map *map);
+
     /* Whether this node has a replica of the shard, even a failed one. */
     bool (*has)(void *context, uint32_t shard);
 

@@ -101,8 +101,6 @@ struct raft_node_config {
     uint64_t memory;
     uint64_t wal_limit; /* see raft_log_limit_wal() */
     unsigned quiet_ms;  /* see raft_machine.quiet; 0: RAFT_NODE_QUIET_MS */
-    /* borrowed: the cluster's feature level; NULL: FEATURE_LEVEL_BASE */
-    const atomic_uint *feature_level;
 
     /* Send messages to another node in order; they may be dropped. The messages
      * are borrowed and fit one frame: at most RAFT_FRAME_MESSAGES_MAX, with at

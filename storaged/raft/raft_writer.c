@@ -4,7 +4,6 @@
 
 #include "common/array.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "storaged/raft/raft_node_internal.h"
 
 /* Between two steps of shrinking the log, which delay commits. */
@@ -215,8 +214,7 @@ static void do_turn(struct raft_node *node)
     int64_t begin_ns = clock_mono_ns();
 
     (void)pthread_mutex_lock(&node->log_lock);
-    if (node->log != NULL && node->config.feature_level != NULL &&
-        atomic_load(node->config.feature_level) >= FEATURE_LEVEL_REDO_LOG) {
+    if (node->log != NULL) {
         raft_log_allow_redo(node->log);
     }
     writer->batch.rc = write_turn(node->log, &writer->batch);

@@ -4,5 +4,6 @@ storaged_sources += files(
   'metadata_bootstrap.c',
   'metadata_metrics.c',
   'metadata_replicas.c',
+  'old_nodes.c',
   'recover.c',
 )

@@ -10,7 +10,6 @@
 #include "cluster/map/id_list.h"
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/rpc_distance.h"
@@ -391,7 +390,6 @@ static int raft_open(struct metadata *metadata, struct errmsg *msg)
         .trailing = metadata->config.trailing,
         .memory = metadata->config.raft_memory,
         .wal_limit = meta_admission_spared(metadata->config.reserve),
-        .feature_level = &metadata->feature_level,
         .round_trip_ms = rpc_client_round_trip(metadata->config.rpc),
         .send = send_messages,
         .context = metadata
@@ -437,9 +435,7 @@ static bool has_refuge(void *context, const struct raft_view *view)
     struct cluster_map *map = metadata_get_map(context);
     bool has = false;
 
-    for (size_t i = 0;
-         i < map->n_nodes && !has && map->feature_level >= FEATURE_LEVEL_NARROW;
-         i++) {
+    for (size_t i = 0; i < map->n_nodes && !has; i++) {
         const struct cluster_node *node = &map->nodes[i];
 
         has = !node->is_dead && !node->is_draining && !node->is_crowded &&
@@ -510,6 +506,7 @@ static int replicas_new(struct metadata *metadata,
         .raft = metadata->raft,
         .map = current_map,
         .open_dormant = metadata_replicas_open_dormant,
+        .mute_old = old_nodes_mute,
         .has = metadata_replica_has,
         .create = metadata_replica_create,
         .destroy = metadata_replica_delete,
@@ -582,7 +579,6 @@ void metadata_set_map(struct metadata *metadata, struct cluster_map *map)
     metadata->map = cluster_map_ref(map);
     (void)pthread_mutex_unlock(&metadata->lock);
     cluster_map_unref(old);
-    atomic_store(&metadata->feature_level, map->feature_level);
     link_faults_watch(metadata->config.rpc, map, metadata->config.node);
     txn_runner_set_map(metadata->txns, map);
     rc = raft_peers_set_map(metadata->peers, map);

@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 
+#include "common/log.h"
 #include "common/rpc/path/relay.h"
 #include "storaged/membership/link_view.h"
 #include "storaged/membership/node_watch.h"
@@ -61,9 +62,11 @@ struct metadata {
     struct metadata_bootstrap_info
         bootstrap; /* holds a map reference; when open */
     struct metadata_replica replicas[META_SHARDS_MAX];
-    struct cluster_view view;  /* for the planner */
-    bool is_started;           /* `peers` and `reads` are started */
-    atomic_uint feature_level; /* of the newest map */
+    struct cluster_view view; /* for the planner */
+    bool is_started;          /* `peers` and `reads` are started */
+    /* For old_nodes_mute(). */
+    bool may_mute;
+    struct log_limit old_warnings;
 
     pthread_mutex_t lock;    /* guards what follows */
     struct cluster_map *map; /* counted reference: the newest map */
@@ -98,3 +101,4 @@ bool metadata_replica_migrate(void *context,
                               uint32_t feature_level);
 uint64_t metadata_replica_recovered(void *context, uint32_t shard);
 void metadata_replica_reclaimed(void *context, uint32_t shard);
+bool old_nodes_mute(void *context, const struct cluster_map *map);

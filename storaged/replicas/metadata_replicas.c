@@ -366,17 +366,6 @@ void metadata_replica_delete(void *context, uint32_t shard)
     }
 }
 
-static bool needs_migration(struct shard *shard, uint32_t feature_level)
-{
-    struct meta_db *db = shard_hold(shard);
-    bool is_behind = db != NULL && meta_db_feature_level(db) < feature_level;
-
-    if (db != NULL) {
-        shard_release(shard);
-    }
-    return is_behind;
-}
-
 bool metadata_replica_migrate(void *context,
                               uint32_t shard,
                               uint32_t feature_level)
@@ -388,8 +377,7 @@ bool metadata_replica_migrate(void *context,
     Gabion__Op op = GABION__OP__INIT;
     int error = 0;
 
-    if (feature_level > FEATURE_LEVEL_MAX ||
-        !needs_migration(replica, feature_level)) {
+    if (!shard_is_below(replica, feature_level)) {
         return true;
     }
     migrate.feature_level = feature_level;

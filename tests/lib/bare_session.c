@@ -1,6 +1,7 @@
 #include "tests/lib/bare_session.h"
 
 #include "common/clock.h"
+#include "common/feature.h"
 
 #include "client/meta/session.h"
 
@@ -35,6 +36,7 @@ int bare_session_open(struct bare_session *session, struct errmsg *msg)
 
     gabion__open_session__init(&body);
     body.host = host;
+    body.feature_level = FEATURE_LEVEL_MAX;
     op = session_op(&body.base);
     return bare_session_submit(session, &op, &session->number, msg);
 }

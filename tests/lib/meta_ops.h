@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/feature.h"
 #include "common/object_id.h"
 #include "proto/metadata.pb-c.h"
 
@@ -47,6 +48,7 @@ static inline void op_open(struct op_box *box)
     gabion__open_session__init(&box->body.open);
     (void)snprintf(box->name, sizeof box->name, "test");
     box->body.open.host = box->name;
+    box->body.open.feature_level = FEATURE_LEVEL_MAX;
     box->op.body_case = GABION__OP__BODY_OPEN_SESSION;
     box->op.open_session = &box->body.open;
 }

@@ -350,6 +350,7 @@ Gabion__HeartbeatReply *mount_heartbeat(const struct mount *mount,
 
     request.cluster = FIXTURE_CLUSTER;
     request.session = mount->session;
+    request.serial = 2;
     request.orphans_seen = seen;
     request.held = held;
     request.n_held = n;

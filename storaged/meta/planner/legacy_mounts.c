@@ -107,34 +107,3 @@ int legacy_mounts_check_automatic(struct planner *planner,
     }
     return rc;
 }
-
-int legacy_mounts_exclude(struct planner *planner,
-                          const struct cluster_map *map,
-                          Gabion__ClusterMap *next,
-                          struct errmsg *msg)
-{
-    bool is_large = next->n_node > PLACEMENT_LEGACY_NODES_MAX;
-    const char *feature =
-        is_large ? "more than 1024 nodes" : "classes and tiers";
-    struct old_mounts old;
-    int rc;
-
-    if (next->client_level >= FEATURE_LEVEL_CLASSES ||
-        (!is_large && next->n_class_table == 0 && next->n_hot_tier == 0)) {
-        return 0;
-    }
-    if (next->feature_level < FEATURE_LEVEL_CLASSES) {
-        errmsg_set(msg, "%s need feature level %u: upgrade and start all nodes",
-                   feature, FEATURE_LEVEL_CLASSES);
-        return -EOPNOTSUPP;
-    }
-    rc = find_older(planner, map, FEATURE_LEVEL_CLASSES, &old, msg);
-    if (rc == -EBUSY) {
-        errmsg_set(msg,
-                   "%s need a release after 0.4: first upgrade %zu of the "
-                   "mounts and gateways ('gabion mounts' lists all): %s",
-                   feature, old.n, old.names);
-    }
-    next->client_level = FEATURE_LEVEL_CLASSES;
-    return rc;
-}

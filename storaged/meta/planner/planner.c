@@ -9,6 +9,7 @@
 #include "cluster/map/cluster_keys.h"
 #include "cluster/map/topology.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/rpc/rpc_message.h"
@@ -95,12 +96,14 @@ static int change_once(struct planner *planner,
         return rc;
     }
     message = cluster_map_encode(map);
-    rc = message != NULL ? edit(planner, message, context, msg) : -ENOMEM;
-    if (rc == 0) {
-        rc = legacy_mounts_exclude(planner, map, message, msg);
-    }
     cluster_map_unref(map);
+    if (message == NULL) {
+        return -ENOMEM;
+    }
+    message->feature_level = MAX(message->feature_level, FEATURE_LEVEL_FLOOR);
+    rc = edit(planner, message, context, msg);
     if (rc == 0) {
+        map_place_allow_growth(message);
         rc = set_map(planner, message, msg);
     }
     gabion__cluster_map__free_unpacked(message, NULL);

@@ -8,12 +8,16 @@
  *   3. Commit the map, unless it has changed since step 1.
  *
  * Step 2 ensures that no node has gone back between steps 1 and 3. After any
- * failure the planner starts again at step 1. */
+ * failure the planner starts again at step 1.
+ *
+ * The rise to FEATURE_LEVEL_FLOOR waits for no node, because nothing is served
+ * before it. */
 #include <errno.h>
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "cluster/calls/routes.h"
-#include "common/feature.h"
+#include "cluster/map/level_floor.h"
 #include "common/log.h"
 #include "storaged/meta/planner/planner_internal.h"
 
@@ -34,8 +38,8 @@ static bool takes_part(const struct cluster_map *map,
            cluster_map_count_replicas(map, node->id) > 0;
 }
 
-/* The level that the node supports, after it has recorded `require`.
- * FEATURE_LEVEL_BASE if it is unreachable, fails, or does not know the RPC. */
+/* The level that the node supports, after it has recorded `require`. It is the
+ * floor if the node is unreachable, fails, or is too old. */
 static uint32_t query_node(struct planner *planner,
                            const struct cluster_map *map,
                            const struct cluster_node *node,
@@ -44,12 +48,12 @@ static uint32_t query_node(struct planner *planner,
     struct stub_route route =
         TO_NODE(planner->job.host->rpc, map->id, node, CALL_TIMEOUT_MS);
     Gabion__FeatureLevelReply *reply = NULL;
-    uint32_t supported = FEATURE_LEVEL_BASE;
+    uint32_t supported = FEATURE_LEVEL_FLOOR;
 
     if (planner_nodes_is_up(planner, node->id) &&
         CALL_FEATURE_LEVEL(route, &reply, .require = require) == 0 &&
         reply->incarnation == node->incarnation) {
-        supported = reply->supported;
+        supported = MAX(supported, reply->supported);
     }
     gabion__feature_level_reply__free_unpacked(reply, NULL);
     return supported;
@@ -63,7 +67,8 @@ static uint32_t query_nodes(struct planner *planner,
 {
     uint32_t level = FEATURE_LEVEL_MAX;
 
-    for (size_t i = 0; i < map->n_nodes && level > map->feature_level; i++) {
+    for (size_t i = 0; i < map->n_nodes && level > level_floor_target(map);
+         i++) {
         if (takes_part(map, &map->nodes[i])) {
             uint32_t supported =
                 query_node(planner, map, &map->nodes[i], require);
@@ -97,14 +102,14 @@ void planner_feature_raise(struct planner *planner,
 {
     const struct raise raise = {
         .version = map->version,
-        .level = query_nodes(planner, map, FEATURE_LEVEL_BASE),
+        .level = query_nodes(planner, map, 0),
     };
     struct errmsg msg = { "" };
 
     if (raise.level > map->feature_level &&
-        query_nodes(planner, map, raise.level) >= raise.level &&
+        (raise.level == FEATURE_LEVEL_FLOOR ||
+         query_nodes(planner, map, raise.level) >= raise.level) &&
         planner_change(planner, edit_level, &raise, &msg) == 0) {
-        log_info("all nodes are upgraded, feature level raised level=%" PRIu32,
-                 raise.level);
+        log_info("feature level raised level=%" PRIu32, raise.level);
     }
 }

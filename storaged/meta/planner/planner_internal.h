@@ -194,14 +194,6 @@ int legacy_mounts_check_automatic(struct planner *planner,
                                   const struct cluster_map *map,
                                   struct errmsg *msg);
 
-/* Raise the client_level of `next`, which is to follow `map`, if older programs
- * cannot work with it. Errors, described in `msg`: those of
- * legacy_mounts_check(); -EOPNOTSUPP the nodes are too old */
-int legacy_mounts_exclude(struct planner *planner,
-                          const struct cluster_map *map,
-                          Gabion__ClusterMap *next,
-                          struct errmsg *msg);
-
 /* Record in the map which nodes have little room for metadata. */
 void planner_crowding_watch(struct planner *planner,
                             const struct cluster_map *map);

@@ -8,7 +8,7 @@
  * A replica whose counters have ever skipped ahead therefore queries each node
  * and each shard once, when it first leads after its node has started. It
  * repeats the queries that fail. No progress is stored, so a crash or a change
- * of leader does no harm. All feature levels have the ops that this needs. */
+ * of leader does no harm. */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -26,6 +26,9 @@
 #include "storaged/meta/query/meta_read_mounts.h"
 
 #define CALL_MS 1000
+
+/* The version of a map that comes from cluster.conf. */
+#define CONF_VERSION 1
 
 /* How long new sessions wait for shards that do not reply. */
 #define DELAY_MS 5000
@@ -135,17 +138,12 @@ static int pass_node(struct planner *planner,
                      const struct cluster_node *node)
 {
     static struct log_limit limit;
-    const struct cluster_query query = { .nodes = node,
-                                         .n_seeds = 1,
-                                         .cluster = map->id,
-                                         .deadline_ms =
-                                             clock_mono_ms() + CALL_MS };
     struct cluster_map *other = NULL;
     struct errmsg msg = { "" };
     bool is_done = false;
     uint64_t n_dropped;
-    int rc =
-        cluster_client_get_map(planner->job.host->rpc, &query, &other, NULL);
+    int rc = cluster_client_get_newer(planner->job.host->rpc, node, map->id,
+                                      CONF_VERSION, &other);
 
     while (rc == 0 && !is_done) {
         rc = worker_is_stopping(&planner->job.worker)
@@ -159,7 +157,7 @@ static int pass_node(struct planner *planner,
                  node->id, msg.text[0] != '\0' ? msg.text : err_text(rc));
     }
     cluster_map_unref(other);
-    return rc;
+    return rc == -EALREADY ? 0 : rc;
 }
 
 /* Just after its start, this node may not know yet which others are up. */

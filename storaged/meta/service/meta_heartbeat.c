@@ -5,6 +5,7 @@
 
 #include "cluster/validate/validate.h"
 #include "common/coarse_set.h"
+#include "storaged/access/old_programs.h"
 #include "storaged/meta/feed/feed_service.h"
 #include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/session/session_dormancy.h"
@@ -84,6 +85,11 @@ static int record(const struct meta_heartbeat_target *target,
 
     if (known != NULL && known->n_key > COARSE_SET_KEYS_MAX) {
         return -EINVAL;
+    }
+    /* An old mount then requests another session, and learns the reason. */
+    if (request->serial == 0) {
+        (void)old_programs_refuse(heartbeat->rpc);
+        sessions_bar(target->sessions, request->session);
     }
     rc = sessions_heartbeat(target->sessions, request->session,
                             request->orphans_seen, request->held,

@@ -268,6 +268,11 @@ void meta_service_serve(struct meta_service *service, struct rpc_request *rpc)
     if (!meta_mounts_admit(service->view, rpc)) {
         return;
     }
+    if (!serves(service) && rpc_request_method(rpc) != &rpc_meta_shard_stats &&
+        shard_is_below(service->shard, FEATURE_LEVEL_FLOOR)) {
+        reply_not_leader(service, rpc);
+        return;
+    }
     switch (rpc_request_method(rpc)->id) {
         RPCS_OF_META_READS(CASE, 0)
         sessions_note_read(service->sessions, meta_mounts_session(rpc));

@@ -6,11 +6,13 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/map/legacy_map.h"
 #include "cluster/map/link_faults.h"
 #include "cluster/meta/mapped_limits.h"
 #include "common/array.h"
+#include "common/feature.h"
 #include "common/rpc/rpc_caller.h"
+#include "proto/services.pb-c.h"
+#include "storaged/access/old_programs.h"
 #include "storaged/meta/query/meta_read_mounts.h"
 #include "storaged/meta/shard/meta_reply.h"
 
@@ -211,41 +213,30 @@ uint64_t meta_mounts_session(const struct rpc_request *rpc)
     return session;
 }
 
-/* The feature level of a program that opens or renews its session with this
- * request; otherwise UINT32_MAX. */
-static uint32_t level_of_caller(const struct rpc_request *rpc)
+static bool opens_old_session(const struct rpc_request *rpc)
 {
-    const ProtobufCMessage *message = rpc_request_message(rpc);
-    const Gabion__SubmitRequest *submit = (const void *)message;
-    const Gabion__HeartbeatRequest *beat = (const void *)message;
+    const Gabion__SubmitRequest *submit =
+        (const void *)rpc_request_message(rpc);
 
-    if (message->descriptor == &gabion__heartbeat_request__descriptor &&
-        beat->report != NULL) {
-        return beat->report->feature_level;
-    }
-    return message->descriptor == &gabion__submit_request__descriptor &&
-                   submit->n_op > 0 &&
-                   submit->op[0]->body_case == GABION__OP__BODY_OPEN_SESSION
-               ? submit->op[0]->open_session->feature_level
-               : UINT32_MAX;
+    return rpc_request_method(rpc) == &rpc_meta_submit && submit->n_op > 0 &&
+           submit->op[0]->body_case == GABION__OP__BODY_OPEN_SESSION &&
+           submit->op[0]->open_session->feature_level < FEATURE_LEVEL_FLOOR;
 }
 
 bool meta_mounts_admit(const struct cluster_view *view, struct rpc_request *rpc)
 {
     struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
-    struct errmsg msg;
-    int rc = 0;
+    const char *refusal = NULL;
 
     if (map != NULL && map->n_evicted > 0 &&
         cluster_map_is_evicted(map, meta_mounts_session(rpc))) {
-        errmsg_set(&msg, "an administrator has evicted this mount");
-        rc = -EACCES;
-    } else if (map != NULL && map->client_level != 0) {
-        rc = legacy_map_check_level(map, level_of_caller(rpc), &msg);
+        refusal = "an administrator has evicted this mount";
+    } else if (opens_old_session(rpc)) {
+        refusal = old_programs_refuse(rpc);
     }
     cluster_map_unref(map);
-    if (rc != 0) {
-        meta_reply_error(rpc, EACCES, msg.text);
+    if (refusal != NULL) {
+        meta_reply_error(rpc, EACCES, refusal);
     }
-    return rc == 0;
+    return refusal == NULL;
 }

@@ -39,8 +39,8 @@ void meta_mounts_serve(struct shard *shard,
                        const struct cluster_view *view,
                        struct rpc_request *rpc);
 
-/* Whether to serve a request of any method. If not, it belongs to an evicted
- * session and has been consumed. `view` may
- * be NULL. */
+/* Whether to serve a request of any method. If not, it has been consumed: it
+ * belongs to an evicted session, or opens one for a program that is too old.
+ * `view` may be NULL. */
 bool meta_mounts_admit(const struct cluster_view *view,
                        struct rpc_request *rpc);

@@ -8,6 +8,7 @@
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/rpc/rpc_caller.h"
@@ -561,8 +562,27 @@ static void read_ready(struct shard_read *read, int rc)
     free(pending);
 }
 
-int meta_reads_get_stats(struct meta_reads *reads,
-                         Gabion__ShardStatsReply **ret_reply)
+/* A replica below the floor is old or new, and has no numbers to report yet.
+ * Errors: -ENOMEM */
+static int get_early_stats(struct shard *shard,
+                           Gabion__ShardStatsReply **ret_reply)
+{
+    Gabion__ShardStatsReply *reply = malloc(sizeof *reply);
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__shard_stats_reply__init(reply);
+    reply->applied = shard_applied(shard);
+    add_view(shard, reply);
+    reply->leads = false;
+    reply->catching_up = true;
+    *ret_reply = reply;
+    return 0;
+}
+
+static int read_stats(struct meta_reads *reads,
+                      Gabion__ShardStatsReply **ret_reply)
 {
     bool is_assessing = healer_is_assessing(reads->healer);
     size_t n_verified;
@@ -593,6 +613,14 @@ int meta_reads_get_stats(struct meta_reads *reads,
         free(verified);
     }
     return rc;
+}
+
+int meta_reads_get_stats(struct meta_reads *reads,
+                         Gabion__ShardStatsReply **ret_reply)
+{
+    return shard_is_below(reads->shard, FEATURE_LEVEL_FLOOR)
+               ? get_early_stats(reads->shard, ret_reply)
+               : read_stats(reads, ret_reply);
 }
 
 /* Errors: -ENOMEM */
@@ -640,9 +668,10 @@ static int add_details(struct meta_reads *reads,
 void meta_reads_serve_stats(struct meta_reads *reads, struct rpc_request *rpc)
 {
     Gabion__ShardStatsReply *reply;
+    bool is_early = shard_is_below(reads->shard, FEATURE_LEVEL_FLOOR);
     int rc = meta_reads_get_stats(reads, &reply);
 
-    if (rc == 0) {
+    if (rc == 0 && !is_early) {
         rc = add_details(reads, rpc, reply);
     }
     if (rc == 0) {

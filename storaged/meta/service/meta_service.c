@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/map/level_floor.h"
 #include "cluster/meta/op_table.h"
 #include "common/clock.h"
 #include "common/container.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "common/op_flags.h"
 #include "storaged/meta/jobs/dormancy.h"
@@ -168,7 +168,8 @@ static void migration_done(struct shard_request *request)
 }
 
 /* Return whether a migration was submitted, as it is for every new database.
- * If it fails, the shard serves at its level, and replica_manager retries. */
+ * It bypasses the admission, so a full disk does not refuse it. If it fails,
+ * begin_step() starts over. */
 static bool begin_migration(struct meta_service *service)
 {
     struct cluster_map *map = service->view->map(service->view->context);
@@ -176,17 +177,14 @@ static bool begin_migration(struct meta_service *service)
     Gabion__Op op = GABION__OP__INIT;
     Gabion__Op *ops[] = { &op };
 
-    migrate.feature_level = map->feature_level;
+    migrate.feature_level = level_floor_target(map);
     cluster_map_unref(map);
-    if (service->migration_term == service->begin_term ||
-        migrate.feature_level > FEATURE_LEVEL_MAX ||
-        migrate.feature_level <= shard_feature_level(service->shard)) {
+    if (migrate.feature_level <= shard_feature_level(service->shard)) {
         return false;
     }
     op.body_case = GABION__OP__BODY_MIGRATE;
     op.migrate = &migrate;
     service->is_beginning = true;
-    service->migration_term = service->begin_term;
     service->migration = (struct shard_request){ .ops = ops,
                                                  .n_ops = 1,
                                                  .done = migration_done,

@@ -63,8 +63,7 @@ struct meta_service {
     bool is_beginning;           /* apply thread: `begin` is in flight */
     uint64_t begin_term;         /* apply thread: the term of `begin` */
 
-    struct shard_request migration; /* follows `begin`, once in a term */
-    uint64_t migration_term;        /* apply thread */
+    struct shard_request migration; /* follows `begin` */
 };
 
 /* Whether the replica leads its shard and has loaded the sessions. */

@@ -187,7 +187,8 @@ static struct session *touch_locked(struct sessions *sessions, uint64_t id)
 {
     struct session *session = sessions_find_locked(sessions, id);
 
-    if (session == NULL || session->state != SESSION_AWAKE) {
+    if (session == NULL || session->is_barred ||
+        session->state != SESSION_AWAKE) {
         return NULL;
     }
     session->heard_ms = sessions->mono_ms();
@@ -289,6 +290,17 @@ int sessions_touch(struct sessions *sessions, uint64_t id)
 {
     LOCK_GUARD(&sessions->lock);
     return touch_locked(sessions, id) != NULL ? 0 : -ESTALE;
+}
+
+void sessions_bar(struct sessions *sessions, uint64_t id)
+{
+    struct session *session;
+
+    LOCK_GUARD(&sessions->lock);
+    session = sessions_find_locked(sessions, id);
+    if (session != NULL) {
+        session->is_barred = true;
+    }
 }
 
 int sessions_heartbeat(struct sessions *sessions,

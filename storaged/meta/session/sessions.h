@@ -28,8 +28,7 @@
  * quiet session, and one in its grace period, keeps only the orphans that it
  * knows. The record lacks what the mount has learned from an earlier leader,
  * from another shard or under an earlier session. So a session keeps all
- * orphans until its mount has reported the inodes that it has. Mounts of
- * release 0.1 never do that. */
+ * orphans until its mount has reported the inodes that it has. */
 #pragma once
 
 #include <stddef.h>
@@ -79,6 +78,9 @@ MUST_CHECK int sessions_use_quota(struct sessions *sessions,
 /* Record activity of the session. Errors: -ESTALE unknown, expired or dormant
  */
 MUST_CHECK int sessions_touch(struct sessions *sessions, uint64_t id);
+
+/* Accept no more signs of life from the session, so that it expires. */
+void sessions_bar(struct sessions *sessions, uint64_t id);
 
 /* A session is a *writer* for SESSIONS_WRITER_MS after it has submitted
  * SESSIONS_WRITER_OPS ops within that time. sessions_note_ops() counts `n`

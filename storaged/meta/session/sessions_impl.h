@@ -47,6 +47,7 @@ struct session {
     uint64_t previous;       /* see sessions_replace() */
     enum session_state state;
     bool may_be_dormant; /* see sessions_allow_dormancy() */
+    bool is_barred;      /* see sessions_bar() */
     bool has_slept;      /* it has become dormant, and has not woken since */
 
     uint64_t orphan_active; /* the highest that existed before it was quiet */

@@ -340,3 +340,14 @@ uint32_t shard_feature_level(struct shard *shard)
     }
     return level;
 }
+
+bool shard_is_below(struct shard *shard, uint32_t feature_level)
+{
+    const struct meta_db *db = shard_hold(shard);
+    bool is_below = db != NULL && meta_db_feature_level(db) < feature_level;
+
+    if (db != NULL) {
+        shard_release(shard);
+    }
+    return is_below;
+}

@@ -297,3 +297,6 @@ void shard_get_stats(struct shard *shard, struct shard_stats *ret_stats);
 
 /* The feature level of the database; 0 while it is closed. Any thread. */
 uint32_t shard_feature_level(struct shard *shard);
+
+/* Whether the database is open and has yet to reach the level. Any thread. */
+bool shard_is_below(struct shard *shard, uint32_t feature_level);

@@ -43,6 +43,7 @@ struct target {
     char *address;             /* owned */
     struct rpc_stream *stream; /* owned */
     bool is_permanent;
+    bool is_muted;
     int64_t opened_ms;
     int64_t needed_ms;
 };
@@ -222,12 +223,23 @@ void raft_peers_send(struct raft_peers *peers,
 
     LOCK_GUARD(&peers->out_lock);
     target = need_target_locked(peers, node);
-    while (target != NULL && n > 0) {
+    while (target != NULL && !target->is_muted && n > 0) {
         size_t length = frame_length(messages, n);
 
         send_frame(peers, target, messages, length);
         messages += length;
         n -= length;
+    }
+}
+
+void raft_peers_mute(struct raft_peers *peers, uint32_t node, bool is_muted)
+{
+    struct target *target;
+
+    LOCK_GUARD(&peers->out_lock);
+    target = find_target(peers, node);
+    if (target != NULL) {
+        target->is_muted = is_muted;
     }
 }
 

@@ -61,6 +61,9 @@ void raft_peers_send(struct raft_peers *peers,
                      Gabion__RaftMessage *const *messages,
                      size_t n);
 
+/* Begin or cease to drop the messages to a node that has a stream. */
+void raft_peers_mute(struct raft_peers *peers, uint32_t node, bool is_muted);
+
 /* Whether the outgoing connection to the node is up. Like sending, this opens
  * it on demand. */
 bool raft_peers_is_up(struct raft_peers *peers, uint32_t node);

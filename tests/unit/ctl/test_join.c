@@ -15,6 +15,7 @@
 #include "cluster/calls/cluster_client.h"
 #include "cluster/identity/renewal.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "ctl/node/join.h"
 #include "proto/services.pb-c.h"
 #include "storaged/node.h"
@@ -317,6 +318,7 @@ static void *call(void *context)
                                 .deadline_ms = clock_mono_ms() + PATIENCE_MS };
 
         request.protocol = CLUSTER_PROTOCOL;
+        request.feature_level = FEATURE_LEVEL_MAX;
         caller->rc = rpc_call_sync(caller->rpc, peer, &get);
         rpc_call_clear(&get);
         caller->n_ok += caller->rc == 0;

@@ -11,6 +11,7 @@
 #include "cluster/calls/cluster_client.h"
 #include "common/checksum.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "ctl/status/status.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
@@ -327,14 +328,16 @@ END_TEST
 
 static const struct {
     uint32_t protocol;
+    uint32_t level;
     uint64_t cluster;
     int error;
 } questions[] = {
-    { 1, 0, 0 },
-    { 1, ID, 0 },
-    { 1, ID + 1, ESTALE },
-    { 2, ID, EPROTONOSUPPORT },
-    { 0, 0, EPROTONOSUPPORT },
+    { 1, FEATURE_LEVEL_MAX, 0, 0 },
+    { 1, FEATURE_LEVEL_FLOOR, ID, 0 },
+    { 1, FEATURE_LEVEL_FLOOR - 1, ID, EPROTONOSUPPORT },
+    { 1, FEATURE_LEVEL_MAX, ID + 1, ESTALE },
+    { 2, FEATURE_LEVEL_MAX, ID, EPROTONOSUPPORT },
+    { 0, 0, 0, EPROTONOSUPPORT },
 };
 
 START_TEST(the_map_is_only_for_those_who_understand_it)
@@ -346,6 +349,7 @@ START_TEST(the_map_is_only_for_those_who_understand_it)
 
     gabion__get_map_request__init(&request);
     request.protocol = questions[_i].protocol;
+    request.feature_level = questions[_i].level;
     request.cluster = questions[_i].cluster;
     ck_assert_int_eq(call_node(2, &call), 0);
     reply = (const Gabion__GetMapReply *)call.reply;

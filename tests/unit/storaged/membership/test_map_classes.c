@@ -312,7 +312,7 @@ START_TEST(a_full_map_of_4096_nodes_fits_wherever_it_is_carried)
     struct cluster_map *first;
 
     make_map(4096);
-    ck_assert_uint_eq(map->client_level, FEATURE_LEVEL_CLASSES);
+    ck_assert_uint_eq(map->client_level, FEATURE_LEVEL_FLOOR);
     map->id = FIXTURE_CLUSTER;
     ck_assert_int_eq(cluster_map_decode(map, &first, &msg), 0);
     lengthen_names();

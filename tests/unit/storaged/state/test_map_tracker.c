@@ -11,6 +11,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "proto/services.pb-c.h"
 #include "storaged/cluster_service.h"
 #include "storaged/state/map_tracker.h"
@@ -327,6 +328,7 @@ static void ask(struct question *question,
     memset(question, 0, sizeof *question);
     gabion__get_map_request__init(&question->request);
     question->request.protocol = 1;
+    question->request.feature_level = FEATURE_LEVEL_MAX;
     question->request.known = known;
     question->request.wait_ms = wait_ms;
     question->call.method = &rpc_cluster_get_map;

@@ -663,6 +663,7 @@ static int open_for(uint32_t client)
 
     gabion__open_session__init(&body);
     body.client = client;
+    body.feature_level = FEATURE_LEVEL_MAX;
     op_init(&box, 0, 1);
     box.op.body_case = GABION__OP__BODY_OPEN_SESSION;
     box.op.open_session = &body;

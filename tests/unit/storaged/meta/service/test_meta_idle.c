@@ -90,6 +90,7 @@ static void beat(const struct bare_session *session, uint64_t orphans_seen)
 
     request.cluster = map->id;
     request.session = session->number;
+    request.serial = 2;
     request.orphans_seen = orphans_seen;
     request.known = &known;
     reply = call(&rpc_meta_heartbeat, &request.base);
@@ -275,6 +276,7 @@ START_TEST(each_heartbeat_to_a_node_has_its_own_result)
     for (size_t i = 0; i <= SHARDS_MAX; i++) {
         pointers[i] = &beats[i % 3];
         gabion__heartbeat_request__init(pointers[i]);
+        pointers[i]->serial = 2;
     }
     beats[0].session = new_mount(1).number;
     beats[1].session = beats[0].session + 100;
