@@ -108,14 +108,13 @@ static size_t add_pieces(struct moves *moves,
         moved->old =
             add_old(moves, &set->sources[extent->source_index].object.id);
         moved->old_offset = extent->old_offset;
-        moved->new_offset = set->has_offsets ? extent->new_offset : 0;
+        moved->new_offset = extent->new_offset;
         moves->pointers[i] = moved;
         end = MAX(end, extent->new_offset + extent->length);
     }
     if (end == set->ranges.bytes) {
         return n;
     }
-    assert(set->has_offsets);
     moves->pieces[n] = moves->pieces[n - 1];
     moves->pieces[n].died = INT64_MAX;
     moves->pieces[n].length = 1;
@@ -190,7 +189,7 @@ static int commit(const struct extent_mover *mover,
         body.policy = set->ranges.file_policy;
     } else if (set != NULL) {
         body.n_piece = set->n_extents > 0 ? add_pieces(moves, set, first) : 0;
-        body.has_offsets = set->has_offsets;
+        body.has_offsets = true;
         add_sharing(mover, set, &target, moves, &body);
     }
     object_id_encode(&info->id, id);
@@ -304,12 +303,10 @@ int extent_mover_run(const struct extent_mover *mover,
                      const struct rewrite_plan *plan,
                      bool empties)
 {
-    bool can_share = shard_feature_level(mover->shard) >= FEATURE_LEVEL_CLASSES;
     struct cluster_map *map = shard_job_map(mover->job);
     struct move_set *set = NULL;
     struct move_target target = { .is_known = false };
-    int rc = SHARD_QUERY(mover->shard, move_set_new, plan, &map->policy,
-                         can_share, &set);
+    int rc = SHARD_QUERY(mover->shard, move_set_new, plan, &map->policy, &set);
 
     if (rc == 0 && set->ranges.n > 0) {
         rc = extent_mover_copy(mover, map, set, empties, &target.object);

@@ -230,7 +230,7 @@ static void add_ranges(struct builder *builder,
             builder->ranges[builder->n_ranges] =
                 (struct range){ rest, (uint32_t)builder->n_ranges, false };
             builder->n_ranges++;
-            end = builder->set->has_offsets ? end_of(&rest) : 0;
+            end = end_of(&rest);
         }
     }
 }
@@ -251,13 +251,8 @@ static int add_source(struct meta_reader *reader,
     for (size_t i = 0; i < n; i++) {
         planned += pieces[i].length;
     }
-    if (!set->has_offsets) {
-        for (size_t i = 0; i < n; i++) {
-            add_extent(builder, &pieces[i],
-                       &builder->ranges[builder->first_range + i]);
-        }
-    } else if (planned < source->live && (source->live > source->object.size ||
-                                          builder->n_searched < SEARCHED_MAX)) {
+    if (planned < source->live && (source->live > source->object.size ||
+                                   builder->n_searched < SEARCHED_MAX)) {
         rc = meta_read_uses(reader, &source->object.id, visit, builder);
     } else {
         for (size_t i = 0; i < n; i++) {
@@ -361,7 +356,6 @@ static int build(struct meta_reader *reader, struct builder *builder)
 int move_set_new(struct meta_reader *reader,
                  const struct rewrite_plan *plan,
                  const struct objio_policy *defaults,
-                 bool can_share,
                  struct move_set **ret_set)
 {
     struct move_set *set = calloc(1, sizeof *set);
@@ -371,7 +365,6 @@ int move_set_new(struct meta_reader *reader,
     assert(plan->n > 0 && plan->n <= REWRITE_PIECES_MAX);
     if (set != NULL && builder != NULL) {
         set->ranges = *plan;
-        set->has_offsets = can_share;
         builder->set = set;
         builder->defaults = defaults;
         rc = plan->pieces[0].data != NULL ? 0 : build(reader, builder);
@@ -400,7 +393,6 @@ int move_set_new_bare(struct meta_reader *reader,
         set->ranges.policy = *policy;
         set->ranges.pieces[set->ranges.n++] = all;
         set->ranges.bytes = all.length;
-        set->has_offsets = true;
         set->sources[set->n_sources++] =
             (struct move_source){ all.object, all.live, all.live, all.length,
                                   .is_shared = true };

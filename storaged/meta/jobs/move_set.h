@@ -31,8 +31,7 @@ struct moved_extent {
 };
 
 struct move_set {
-    struct rewrite_plan ranges; /* the copy; empty if all has moved already */
-    bool has_offsets; /* the copy may be other than the extents concatenated */
+    struct rewrite_plan ranges;   /* the copy; empty if all has moved already */
     struct moved_extent *extents; /* owned: by died, ino and offset */
     size_t n_extents;
     size_t capacity;
@@ -41,13 +40,11 @@ struct move_set {
 };
 
 /* Work out the set of a plan that is not empty. That of inline pieces has only
- * `ranges`. `defaults` is as in policy_to_objio(). Without `can_share`, which
- * needs FEATURE_LEVEL_CLASSES, each piece gets its own copy and none follows.
+ * `ranges`. `defaults` is as in policy_to_objio().
  * Errors: those of meta_read_uses() */
 MUST_CHECK int move_set_new(struct meta_reader *reader,
                             const struct rewrite_plan *plan,
                             const struct objio_policy *defaults,
-                            bool can_share,
                             struct move_set **ret_set);
 
 /* The set for a whole copy (shared_move.h) of the object that the `n` pieces

@@ -7,7 +7,6 @@
 
 #include "cluster/map/cluster_classes.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/thread/backoff.h"
@@ -431,8 +430,6 @@ static void move_unused(struct rewriter *rewriter)
 static int64_t rewriter_step(void *context)
 {
     struct rewriter *rewriter = context;
-    int64_t delay_ms = LOOK_MS;
-    bool has_tiers;
 
     if (rewriter->job.host->copier == NULL) {
         return -1;
@@ -441,20 +438,16 @@ static int64_t rewriter_step(void *context)
         return LOOK_MS;
     }
     refresh_map(rewriter);
-    has_tiers = shard_feature_level(rewriter->job.shard) >=
-                (rewriter->map->n_hot_tiers > 0 ? FEATURE_LEVEL_CLASSES
-                                                : FEATURE_LEVEL_NARROW);
     rewriter->plan = malloc(sizeof *rewriter->plan);
-    if (has_tiers) {
-        move_unused(rewriter);
-    }
-    if (!has_tiers || clock_mono_ms() >= rewriter->resume_ms) {
-        delay_ms = work_and_report(rewriter);
+    move_unused(rewriter);
+    if (clock_mono_ms() >= rewriter->resume_ms) {
+        int64_t delay_ms = work_and_report(rewriter);
+
         rewriter->resume_ms = clock_mono_ms() + delay_ms - LOOK_MS;
     }
     free(rewriter->plan);
     rewriter->plan = NULL;
-    return has_tiers ? LOOK_MS : delay_ms;
+    return LOOK_MS;
 }
 
 /* ----------------------------------------------------------------- requests */

@@ -17,7 +17,7 @@ int meta_read_sized_orphans(struct meta_reader *reader,
                             size_t *ret_n)
 {
     sqlite3_stmt *rows = NULL;
-    uint32_t level = FEATURE_LEVEL_BASE;
+    uint32_t level = 0;
     int rc = meta_migrate_read_level(&reader->sql, &level);
 
     *ret_n = 0;
@@ -40,14 +40,10 @@ int meta_read_sized_orphans(struct meta_reader *reader,
 int meta_read_has_new_trash(struct meta_reader *reader, bool *ret_has)
 {
     int64_t has = 0;
-    int rc = meta_reader_prepare_holds(reader);
+    int rc = meta_sql_fetch(
+        &reader->sql, "SELECT EXISTS (SELECT 1 FROM trash WHERE until_ms = 0)",
+        NULL, 0, &has);
 
-    if (rc == 0) {
-        rc = meta_sql_fetch(
-            &reader->sql,
-            "SELECT EXISTS (SELECT 1 FROM trash WHERE until_ms = 0)", NULL, 0,
-            &has);
-    }
     *ret_has = has != 0;
-    return rc == -EOPNOTSUPP ? 0 : rc;
+    return rc;
 }
