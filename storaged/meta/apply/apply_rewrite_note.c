@@ -27,8 +27,7 @@ static int note_fragments(struct meta_db *db,
     uint64_t noted_end = 0;
     int rc = 0;
 
-    if (inode->size <= META_REGION_SIZE ||
-        meta_db_feature_level(db) < FEATURE_LEVEL_WHOLE_FILES) {
+    if (inode->size <= META_REGION_SIZE || !meta_db_has_side_tables(db)) {
         return meta_rewrite_enqueue(db, inode->ino, META_REWRITE_FRAGMENTS);
     }
     for (size_t i = 0; rc == 0 && i < file->n_extent; i++) {

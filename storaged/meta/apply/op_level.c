@@ -121,9 +121,7 @@ static uint32_t level_of_commit(const Gabion__CommitWrites *op)
     for (size_t i = 0; i < op->n_file; i++) {
         level = op->file[i]->n_preallocated > 0 ? FEATURE_LEVEL_NARROW : level;
     }
-    return level != FEATURE_LEVEL_BASE
-               ? level
-               : whole_files_if(has_cuts(op) || has_compressed(op));
+    return MAX(level, whole_files_if(has_cuts(op) || has_compressed(op)));
 }
 
 static uint32_t level_of_clone(const Gabion__Clone *op)
@@ -131,10 +129,8 @@ static uint32_t level_of_clone(const Gabion__Clone *op)
     uint32_t level =
         level_of_content(op->borrowed != NULL ? op->borrowed->content : NULL);
 
-    return level != FEATURE_LEVEL_BASE
-               ? level
-               : whole_files_if(op->source_version != 0 ||
-                                op->borrowed != NULL);
+    return MAX(level,
+               whole_files_if(op->source_version != 0 || op->borrowed != NULL));
 }
 
 static uint32_t level_of_move(const Gabion__MoveExtents *op)

@@ -6,11 +6,6 @@
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_prealloc.h"
 
-static bool has_cuts(const struct meta_db *db)
-{
-    return meta_db_feature_level(db) >= FEATURE_LEVEL_WHOLE_FILES;
-}
-
 /* The first cut that overlaps [from, to). Errors: -ENOENT */
 static int find(struct meta_db *db,
                 uint64_t ino,
@@ -19,8 +14,9 @@ static int find(struct meta_db *db,
                 struct meta_cut *ret_cut)
 {
     sqlite3_stmt *row;
-    int rc = has_cuts(db) && from < to ? rare_rows_check(&db->rare, RARE_CUT)
-                                       : -ENOENT;
+    int rc = meta_db_has_side_tables(db) && from < to
+                 ? rare_rows_check(&db->rare, RARE_CUT)
+                 : -ENOENT;
 
     if (rc != 0) {
         return rc;
@@ -94,7 +90,7 @@ static int spend(struct meta_db *db,
     uint64_t n;
     int rc;
 
-    if (!has_cuts(db)) {
+    if (!meta_db_has_side_tables(db)) {
         return 0;
     }
     row = meta_db_statement(db, META_CUT_COUNT);

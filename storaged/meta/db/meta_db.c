@@ -240,8 +240,7 @@ int meta_db_load(struct meta_db *db)
         rc = meta_slots_load(db);
     }
     if (rc == 0) {
-        rc = history_load(&db->history,
-                          meta_db_feature_level(db) >= FEATURE_LEVEL_HISTORY);
+        rc = history_load(&db->history, meta_db_has_history(db));
     }
     if (rc == 0) {
         rc = meta_schema_date(db);

@@ -175,8 +175,7 @@ static int trim_tables(struct meta_db *db,
                                                   META_INLINE_DELETE };
     int rc = trim_table(db, &extents, scan, ino, from, to);
 
-    if (rc == 0 && scan->has_inline &&
-        meta_db_feature_level(db) >= FEATURE_LEVEL_WHOLE_FILES) {
+    if (rc == 0 && scan->has_inline && meta_db_has_side_tables(db)) {
         rc = trim_table(db, &bytes, scan, ino, from, to);
     }
     return rc;

@@ -5,11 +5,6 @@
 
 #include "storaged/meta/db/meta_db_internal.h"
 
-static bool has_table(const struct meta_db *db)
-{
-    return meta_db_feature_level(db) >= FEATURE_LEVEL_WHOLE_FILES;
-}
-
 /* Return the statement with `ino` bound to its first parameter. */
 static sqlite3_stmt *statement_on(struct meta_db *db,
                                   enum meta_statement which,
@@ -17,7 +12,7 @@ static sqlite3_stmt *statement_on(struct meta_db *db,
 {
     sqlite3_stmt *statement;
 
-    assert(has_table(db));
+    assert(meta_db_has_side_tables(db));
     statement = meta_db_statement(db, which);
     meta_sql_bind(statement, SQL_VALUES(ino));
     return statement;
@@ -59,7 +54,8 @@ int meta_extra_put(struct meta_db *db,
 {
     uint64_t offset = inode->data_version - extra->content_version;
 
-    assert(has_table(db) && extra->content_version <= inode->data_version);
+    assert(meta_db_has_side_tables(db) &&
+           extra->content_version <= inode->data_version);
     return change(db, META_EXTRA_PUT,
                   SQL_VALUES(inode->ino, offset, extra->draft));
 }
@@ -90,7 +86,7 @@ int meta_extra_annotate(struct meta_db *db,
 
 int meta_extra_keep_version(struct meta_db *db, uint64_t ino, uint64_t n)
 {
-    if (!has_table(db) || n == 0) {
+    if (!meta_db_has_side_tables(db) || n == 0) {
         return 0;
     }
     return change(db, META_EXTRA_KEEP_VERSION, SQL_VALUES(ino, n));
@@ -98,7 +94,7 @@ int meta_extra_keep_version(struct meta_db *db, uint64_t ino, uint64_t n)
 
 int meta_extra_abandon_draft(struct meta_db *db, uint64_t ino)
 {
-    if (!has_table(db)) {
+    if (!meta_db_has_side_tables(db)) {
         return 0;
     }
     return meta_db_run(db, META_EXTRA_CHANGE_DRAFT,
@@ -107,7 +103,9 @@ int meta_extra_abandon_draft(struct meta_db *db, uint64_t ino)
 
 int meta_extra_delete(struct meta_db *db, uint64_t ino)
 {
-    int rc = has_table(db) ? rare_rows_check(&db->rare, RARE_EXTRA) : -ENOENT;
+    int rc = meta_db_has_side_tables(db)
+                 ? rare_rows_check(&db->rare, RARE_EXTRA)
+                 : -ENOENT;
 
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;

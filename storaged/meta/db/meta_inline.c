@@ -11,8 +11,7 @@
 
 bool meta_inline_is_needed(const struct meta_db *db, uint64_t length)
 {
-    return length > META_INLINE_IN_ROW_MAX &&
-           meta_db_feature_level(db) >= FEATURE_LEVEL_WHOLE_FILES;
+    return length > META_INLINE_IN_ROW_MAX && meta_db_has_side_tables(db);
 }
 
 int meta_inline_insert(struct meta_db *db,
@@ -40,7 +39,7 @@ int meta_inline_read(struct meta_db *db,
     const uint8_t *bytes;
     int rc;
 
-    if (meta_db_feature_level(db) < FEATURE_LEVEL_WHOLE_FILES) {
+    if (!meta_db_has_side_tables(db)) {
         return -EBADMSG;
     }
     row = meta_db_statement(db, META_INLINE_GET);

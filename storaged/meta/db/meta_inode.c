@@ -237,7 +237,7 @@ static int recount(struct meta_db *db,
     const struct meta_inode *before = cache_slot(db, ino);
     int rc;
 
-    if (meta_db_feature_level(db) < FEATURE_LEVEL_USAGE) {
+    if (!meta_db_has_usage(db)) {
         return 0;
     }
     rc = load(db, ino);
@@ -267,7 +267,7 @@ int meta_inode_put_parent(struct meta_db *db, const struct meta_inode *inode)
 
 int64_t meta_inode_birth(const struct meta_db *db, int64_t birth_ns)
 {
-    return meta_db_feature_level(db) >= FEATURE_LEVEL_COHERENCE ? birth_ns : 0;
+    return meta_db_has_births(db) ? birth_ns : 0;
 }
 
 int meta_inode_insert(struct meta_db *db, const struct meta_inode *inode)
@@ -275,7 +275,7 @@ int meta_inode_insert(struct meta_db *db, const struct meta_inode *inode)
     int rc;
 
     assert(inode->birth_ns == meta_inode_birth(db, inode->birth_ns));
-    if (meta_db_feature_level(db) >= FEATURE_LEVEL_COHERENCE) {
+    if (meta_db_has_births(db)) {
         (void)sqlite3_bind_int64(meta_db_statement(db, META_INODE_INSERT),
                                  META_INODE_N_COLUMNS + 1, inode->birth_ns);
     }

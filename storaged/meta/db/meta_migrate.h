@@ -31,6 +31,28 @@ MUST_CHECK int meta_migrate(struct meta_db *db, uint32_t feature_level);
 /* The feature level to which the database has been migrated. Any thread. */
 uint32_t meta_db_feature_level(const struct meta_db *db);
 
+/* Whether the schema has the tables for annotations, cuts, long values, loans
+ * and rewrite regions. */
+static inline bool meta_db_has_side_tables(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_WHOLE_FILES;
+}
+
+static inline bool meta_db_has_history(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_HISTORY;
+}
+
+static inline bool meta_db_has_usage(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_USAGE;
+}
+
+static inline bool meta_db_has_births(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_COHERENCE;
+}
+
 /* Read the level that a connection sees. For any but the writer's, it may be
  * below meta_db_feature_level() until the migration has been committed.
  * Errors: -EIO, -EBADMSG, -ENOMEM */

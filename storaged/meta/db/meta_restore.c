@@ -112,8 +112,7 @@ static int skip_epochs(struct meta_db *db)
     const uint64_t gap = UINT64_C(1) << 21;
     int rc;
 
-    if (db->id.shard != 0 ||
-        meta_db_feature_level(db) < FEATURE_LEVEL_HISTORY) {
+    if (db->id.shard != 0 || !meta_db_has_history(db)) {
         return 0;
     }
     rc = history_list_advance(&db->history,

@@ -44,7 +44,7 @@ int meta_rewrite_dequeue(struct meta_db *db, uint64_t ino, uint64_t mark)
     int rc = meta_db_run(db, META_REWRITE_DEQUEUE, values, 2);
 
     if (rc != 0 || sqlite3_changes(db->writer.handle) == 0 ||
-        meta_db_feature_level(db) < FEATURE_LEVEL_WHOLE_FILES) {
+        !meta_db_has_side_tables(db)) {
         return rc;
     }
     return meta_db_run(db, META_REGION_DELETE, values, 1);

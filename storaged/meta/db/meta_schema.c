@@ -498,8 +498,7 @@ static const char *dated_text(const struct meta_db *db,
                               size_t statement,
                               int64_t epoch)
 {
-    if (statement == META_INODE_INSERT &&
-        meta_db_feature_level(db) >= FEATURE_LEVEL_COHERENCE) {
+    if (statement == META_INODE_INSERT && meta_db_has_births(db)) {
         return "INSERT OR IGNORE INTO inode(" META_INODE_COLUMNS
                ", birth, born)"
                " VALUES (?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,"

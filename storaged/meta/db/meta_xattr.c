@@ -6,11 +6,6 @@
 #include "cluster/usage/quota.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
-static bool has_long_values(const struct meta_db *db)
-{
-    return meta_db_feature_level(db) >= FEATURE_LEVEL_WHOLE_FILES;
-}
-
 /* The statement, with the inode and the name as its first parameters. */
 static sqlite3_stmt *bind_key(struct meta_db *db,
                               enum meta_statement which,
@@ -37,7 +32,7 @@ int meta_xattr_find(struct meta_db *db,
         return rc;
     }
     (void)sqlite3_reset(*ret_row);
-    if (!has_long_values(db)) {
+    if (!meta_db_has_side_tables(db)) {
         return -EBADMSG;
     }
     *ret_row = bind_key(db, META_XATTR_VALUE_GET, ino, name);
@@ -61,7 +56,7 @@ static int retire_value(struct meta_db *db,
 {
     int rc = keep(db, ino, name);
 
-    return rc == 0 && has_long_values(db)
+    return rc == 0 && meta_db_has_side_tables(db)
                ? meta_sql_run(bind_key(db, META_XATTR_VALUE_DELETE, ino, name))
                : rc;
 }
@@ -75,7 +70,8 @@ int meta_xattr_put(struct meta_db *db,
     sqlite3_stmt *put = bind_key(db, META_XATTR_PUT, ino, name);
     int rc = retire_value(db, ino, name);
 
-    if (rc == 0 && size > META_XATTR_IN_ROW_MAX && has_long_values(db)) {
+    if (rc == 0 && size > META_XATTR_IN_ROW_MAX &&
+        meta_db_has_side_tables(db)) {
         (void)sqlite3_bind_null(put, 3);
         rc = meta_sql_run(put);
         put = bind_key(db, META_XATTR_VALUE_INSERT, ino, name);
@@ -102,7 +98,7 @@ int meta_xattr_delete_all(struct meta_db *db, uint64_t ino)
     if (rc == 0) {
         rc = meta_db_run(db, META_XATTR_DELETE_ALL, key, 1);
     }
-    return rc != 0 || !has_long_values(db)
+    return rc != 0 || !meta_db_has_side_tables(db)
                ? rc
                : meta_db_run(db, META_XATTR_VALUE_DELETE_ALL, key, 1);
 }

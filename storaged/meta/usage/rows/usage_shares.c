@@ -246,7 +246,7 @@ int usage_shares_overtake(struct meta_db *db, uint64_t era)
 
 int usage_shares_begin_recovery(struct meta_db *db)
 {
-    return meta_db_feature_level(db) >= FEATURE_LEVEL_USAGE
+    return meta_db_has_usage(db)
                ? usage_sql_run(&db->usage.sql, USAGE_RECOVERY_BEGIN,
                                USAGE_VALUES(0))
                : 0;
