@@ -12,17 +12,13 @@
 #include "common/clock.h"
 #include "common/command_line.h"
 #include "common/config.h"
-#include "common/feature.h"
 #include "common/log.h"
-#include "common/thread/backoff.h"
 #include "storaged/backup/backup.h"
 #include "storaged/backup/restore.h"
 #include "storaged/daemon_options.h"
 #include "storaged/offline.h"
 
 #define MAP_TIMEOUT_MS 10000
-#define LEVEL_WAIT_MS  10000
-#define LEVEL_POLL_MS  250
 #define KEEP_DEFAULT   "7d"
 #define KEEP_OPTION    "--keep="
 
@@ -74,12 +70,6 @@ static int take_backup(struct rpc_client *rpc,
     print_time(result.taken_ns, taken);
     (void)printf("%s: backup of all metadata as of %s, %" PRIu64 " KiB\n", dir,
                  taken, result.size >> 10);
-    if (map->feature_level < FEATURE_LEVEL_HOLDS) {
-        (void)fputs(
-            "warning: the cluster cannot keep the data that this backup refers "
-            "to: take another when all nodes have been upgraded and are up\n",
-            stderr);
-    }
     if (result.n_inconsistencies > 0) {
         (void)printf("the metadata has %" PRIu64
                      " inconsistencies: run gabion fsck --metadata\n",
@@ -92,30 +82,6 @@ static int take_backup(struct rpc_client *rpc,
     }
     return result.n_inconsistencies == 0 && result.n_missed == 0 ? EXIT_DONE
                                                                  : EXIT_PART;
-}
-
-/* A new or upgraded cluster raises its feature level within seconds. Wait for
- * that, so that it can hold the backup's objects. */
-static int get_map(struct rpc_client *rpc,
-                   struct cluster_query *query,
-                   struct cluster_map **ret_map,
-                   struct errmsg *msg)
-{
-    struct backoff backoff =
-        backoff_until(clock_mono_ms() + LEVEL_WAIT_MS, LEVEL_POLL_MS);
-
-    for (;;) {
-        int rc;
-
-        query->deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS;
-        rc = cluster_client_get_map(rpc, query, ret_map, msg);
-        if (rc != 0 || (*ret_map)->feature_level >= FEATURE_LEVEL_HOLDS ||
-            backoff_wait(&backoff) != 0) {
-            return rc;
-        }
-        cluster_map_unref(*ret_map);
-        *ret_map = NULL;
-    }
 }
 
 int backup_main(int argc, char *const *argv)
@@ -143,7 +109,8 @@ int backup_main(int argc, char *const *argv)
     query.n_seeds = (size_t)(argc - first_seed);
     rc = cluster_client_new(*argv[2] != '\0' ? argv[2] : NULL, &rpc, &msg);
     if (rc == 0) {
-        rc = get_map(rpc, &query, &map, &msg);
+        query.deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS;
+        rc = cluster_client_get_map(rpc, &query, &map, &msg);
     }
     if (rc == 0) {
         status = take_backup(rpc, map, argv[1], keep_s);

@@ -7,7 +7,6 @@
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/map/cluster_aliases.h"
-#include "cluster/map/cluster_reuse.h"
 #include "cluster/map/level_floor.h"
 #include "cluster/map/map_delta.h"
 #include "common/clock.h"
@@ -349,15 +348,6 @@ static void handle_get_map(struct rpc_request *rpc, void *context)
     }
 }
 
-static bool is_reused(struct cluster_service *service, uint32_t realm)
-{
-    struct cluster_map *map = map_tracker_get(service->maps);
-    uint32_t generation = cluster_reuse_generation(map, realm);
-
-    cluster_map_unref(map);
-    return generation != 0;
-}
-
 /* This reads a file on the poller thread, which is acceptable because the file
  * is small and a mount requests each key once. Errors: -ESTALE, those of
  * data_keys_find() */
@@ -369,11 +359,6 @@ static int find_key(struct cluster_service *service,
     if (request->cluster != service->cluster) {
         errmsg_set(msg, "this node belongs to another cluster");
         return -ESTALE;
-    }
-    if (!request->knows_generations && is_reused(service, request->realm)) {
-        errmsg_set(msg, "encrypted files in this volume need a newer release: "
-                        "upgrade this program");
-        return -ENOKEY;
     }
     return request->check != 0
                ? data_keys_confirm(service->keys, request->number,

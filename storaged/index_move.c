@@ -8,13 +8,10 @@
 #include <unistd.h>
 
 #include "common/fd_io.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "storaged/block/index_place.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/sql/page_seal.h"
-
-#define FEATURE_LEVEL_INDEX_MOVE FEATURE_LEVEL_REVOCATION
 
 /* A move leaves at least this part of the metadata's filesystem free. */
 #define FREE_PART 10u
@@ -107,12 +104,11 @@ static int prepare_apart(const struct paths *paths)
 }
 
 /* No index in `meta` is in use. */
-static int choose_place(const struct paths *paths, uint32_t level)
+static int choose_place(const struct paths *paths)
 {
     int rc = discard_apart(paths);
 
-    if (rc != 0 || !is_link(paths->meta) ||
-        (level < FEATURE_LEVEL_INDEX_MOVE && !is_missing(paths->local))) {
+    if (rc != 0 || !is_link(paths->meta)) {
         return rc;
     }
     rc = prepare_apart(paths);
@@ -125,7 +121,7 @@ static int choose_place(const struct paths *paths, uint32_t level)
     return unlink_durably(paths->local);
 }
 
-int index_move(const char *data, uint32_t level, struct errmsg *msg)
+int index_move(const char *data, struct errmsg *msg)
 {
     struct paths paths;
     int rc = 0;
@@ -137,7 +133,7 @@ int index_move(const char *data, uint32_t level, struct errmsg *msg)
     (void)snprintf(paths.stamp, PATH_MAX, "%s/" INDEX_PLACE_STAMP, data);
     if (!index_place_is_apart(data) ||
         (is_missing(paths.apart) && !is_link(paths.meta))) {
-        rc = choose_place(&paths, level);
+        rc = choose_place(&paths);
     }
     if (rc != 0) {
         errmsg_set(msg, "cannot prepare the block index in %s: %s",

@@ -6,15 +6,11 @@
  * discards the rest. */
 #pragma once
 
-#include <stdint.h>
-
 #include "common/err.h"
 
-/* Settle the place of the index in the data directory `data`, whose superblock
- * has the feature level `level`. It goes to `meta` if that is a symbolic link.
- *
- * An earlier release would have to rebuild the index, so an existing one moves
- * only from level 4 on. If it cannot move, it stays in use, with a warning.
+/* Settle the place of the index in the data directory `data`. It goes to `meta`
+ * if that is a symbolic link. If it cannot move, it stays in use, with a
+ * warning.
  *
  * Errors, described in `msg`: those of the data directory's filesystem */
-MUST_CHECK int index_move(const char *data, uint32_t level, struct errmsg *msg);
+MUST_CHECK int index_move(const char *data, struct errmsg *msg);

@@ -458,7 +458,7 @@ static int check_databases(struct node *node,
         rc = metadata_lost_check(node->superblock, msg);
     }
     if (rc == 0) {
-        rc = index_move(config->data, superblock_level(node->superblock), msg);
+        rc = index_move(config->data, msg);
     }
     return rc != 0 ? rc : db_scrubber_new(config->data, &node->databases);
 }

@@ -33,8 +33,7 @@ struct damage_reports {
     size_t capacity;
 };
 
-/* Returns false if the report should be repeated. Nodes up to release 0.4.0
- * refuse a client's report, which is final. */
+/* Returns false if the report should be repeated. */
 static bool send_report(const struct damage_reports *reports,
                         const struct report *report)
 {

@@ -5,29 +5,11 @@
 
 #include "cluster/calls/routes.h"
 #include "common/clock.h"
-#include "common/thread/backoff.h"
 
 /* Longer than an election. Once a shard has failed, the others have had that
  * time too. */
 #define TIMEOUT_MS       10000
 #define SHORT_TIMEOUT_MS 2000
-
-#define MIGRATION_POLL_MS 100
-
-/* Retries while the shard has yet to migrate to the map's feature level. */
-static int call_shard(struct leader_call *call, Gabion__ChangeHold *change)
-{
-    struct backoff backoff =
-        backoff_until(call->deadline_ms, MIGRATION_POLL_MS);
-
-    for (;;) {
-        int rc = CALL_HOLD(to_leader(call), NULL, .change = change);
-
-        if (rc != -EOPNOTSUPP || backoff_wait(&backoff) != 0) {
-            return rc;
-        }
-    }
-}
 
 static const char *describe(int rc)
 {
@@ -51,7 +33,7 @@ int hold_client_change(struct rpc_client *rpc,
         call.shard = shard;
         call.deadline_ms =
             clock_mono_ms() + (first_rc == 0 ? TIMEOUT_MS : SHORT_TIMEOUT_MS);
-        rc = call_shard(&call, change);
+        rc = CALL_HOLD(to_leader(&call), NULL, .change = change);
         if (rc != 0 && first_rc == 0) {
             errmsg_set(msg, "shard %" PRIu32 ": %s", shard, describe(rc));
             first_rc = rc;

@@ -8,11 +8,11 @@
 
 #define HOLD_S_MAX (365u * 24 * 3600)
 
-/* Apply the change in every shard of the map, which must have
- * FEATURE_LEVEL_HOLDS. A shard that fails does not keep it from the others.
+/* Apply the change in every shard of the map. A shard that fails does not keep
+ * it from the others.
  *
  * Errors, of the first such shard and described in `msg`: -ESTALE the hold has
- * ended; -EOPNOTSUPP the shard does not migrate; those of leader_call_run() */
+ * ended; those of leader_call_run() */
 MUST_CHECK int hold_client_change(struct rpc_client *rpc,
                                   const struct cluster_map *map,
                                   Gabion__ChangeHold *change,

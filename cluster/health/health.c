@@ -135,7 +135,6 @@ static void assess_shard(const struct cluster_status *status,
 
 /* ------------------------------------------------------------------- blocks */
 
-/* A leader of an older version cannot report this, and is trusted. */
 static void find_unverified(struct cluster_status *status,
                             const struct replica_status *leader)
 {

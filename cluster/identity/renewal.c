@@ -24,7 +24,7 @@ static bool is_due(const struct identity *identity)
 }
 
 /* Verify the new certificate before it replaces a working one: the issuer's
- * clock may be wrong, and an older release ignores the requested `node`. */
+ * clock may be wrong. */
 static int check(uint32_t node,
                  const struct key_request *key,
                  const char *certificates)

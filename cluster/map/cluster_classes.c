@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/feature.h"
 #include "common/object/policy.h"
 #include "proto/wire.h"
 
@@ -44,7 +43,7 @@ uint32_t cluster_classes_spilling(const struct cluster_map *map)
 
 bool cluster_classes_may_narrow(const struct cluster_map *map)
 {
-    return map->feature_level >= FEATURE_LEVEL_NARROW && !map->strict_policy;
+    return !map->strict_policy;
 }
 
 static bool has_homes(const struct cluster_map *map, uint32_t tier)

@@ -41,36 +41,36 @@ static const struct row rows[] = {
         "how new data is stored unless its file has a policy: ec:K+M for K "
         "data and M parity blocks, or copies:N. Existing data stays as it is: "
         "gabion policy -R converts it"),
-      .level = FEATURE_LEVEL_ADMINISTRATION },
-    ROW(SETTING_DEAD_AFTER, FEATURE_LEVEL_ADMINISTRATION, "dead_after",
+      .level = FEATURE_LEVEL_FLOOR },
+    ROW(SETTING_DEAD_AFTER, FEATURE_LEVEL_FLOOR, "dead_after",
         dead_after_s, setting_period, 0, SETTING_PERIOD_MAX, "10min",
         "how long a node may be unreachable before it is declared dead and "
         "its data is rebuilt on other nodes"),
-    ROW(SETTING_SCRUB_PERIOD, FEATURE_LEVEL_ADMINISTRATION, "scrub_period",
+    ROW(SETTING_SCRUB_PERIOD, FEATURE_LEVEL_FLOOR, "scrub_period",
         scrub_period_s, setting_period, 0, SETTING_PERIOD_MAX, "14d",
         "the time in which each node verifies all its blocks and databases"),
     /* A lower limit would not let one block through in a request's time. */
-    ROW(SETTING_REPAIR_LIMIT, FEATURE_LEVEL_ADMINISTRATION, "repair_limit",
+    ROW(SETTING_REPAIR_LIMIT, FEATURE_LEVEL_FLOOR, "repair_limit",
         repair_bytes_per_s, setting_rate, 1 << 20, 1ULL << 40, "unlimited",
         "how fast each node may receive blocks in a repair or rebalance"),
-    ROW(SETTING_ORPHAN_AFTER, FEATURE_LEVEL_ADMINISTRATION, "orphan_after",
+    ROW(SETTING_ORPHAN_AFTER, FEATURE_LEVEL_FLOOR, "orphan_after",
         orphan_after_s, setting_period, 0, SETTING_PERIOD_MAX, "1h",
         "the age at which blocks that were never committed are deleted"),
-    ROW(SETTING_REWRITE_AFTER, FEATURE_LEVEL_ADMINISTRATION, "rewrite_after",
+    ROW(SETTING_REWRITE_AFTER, FEATURE_LEVEL_FLOOR, "rewrite_after",
         rewrite_after_s, setting_period, 0, SETTING_PERIOD_MAX, "10min",
         "the idle time after which a small file is packed and a fragmented one "
         "is rewritten. A busy file is defragmented this often. 'never' also "
         "stops the compaction of mostly overwritten objects, but not the "
         "conversion to a new policy"),
-    ROW(SETTING_MANUAL_SHARDS, FEATURE_LEVEL_BALANCER, "manual_shards",
+    ROW(SETTING_MANUAL_SHARDS, FEATURE_LEVEL_FLOOR, "manual_shards",
         manual_shards, setting_bool, 0, 1, "no",
         "whether only gabion shards moves metadata slots. Otherwise the "
         "cluster also moves those of an overloaded shard"),
-    ROW(SETTING_MIN_NINES, FEATURE_LEVEL_COHERENCE, "min_nines",
+    ROW(SETTING_MIN_NINES, FEATURE_LEVEL_FLOOR, "min_nines",
         min_nines, setting_count, 0, 30, "0",
         "gabion status warns if the estimated durability has fewer nines. "
         "gabion durability --nines sets this, and chooses the policy"),
-    ROW(SETTING_STRICT_POLICY, FEATURE_LEVEL_NARROW, "strict_policy",
+    ROW(SETTING_STRICT_POLICY, FEATURE_LEVEL_FLOOR, "strict_policy",
         strict_policy, setting_bool, 0, 1, "no",
         "whether writes fail while too few nodes are up for their policy. "
         "Otherwise they use a narrower code, and the data is converted when "

@@ -1,7 +1,5 @@
 #include "cluster/map/pair.h"
 
-#include "common/feature.h"
-
 bool pair_is_detached(const struct cluster_map *map)
 {
     size_t n_dead = 0;
@@ -12,6 +10,5 @@ bool pair_is_detached(const struct cluster_map *map)
         n_alive += !map->nodes[i].is_dead && !map->nodes[i].is_draining &&
                    map->nodes[i].incarnation != 0;
     }
-    return map->feature_level >= FEATURE_LEVEL_COHERENCE && n_dead > 0 &&
-           n_alive == 1 && map->shards[0].n_replicas == 2;
+    return n_dead > 0 && n_alive == 1 && map->shards[0].n_replicas == 2;
 }

@@ -3,12 +3,11 @@
 #include <assert.h>
 
 #include "cluster/map/id_list.h"
-#include "common/feature.h"
 
 /* 2^32 divided by the golden ratio, whose multiples are spread most evenly. */
 #define GOLDEN UINT64_C(0x9e3779b9)
 
-/* Such a map has neither a feature level nor incarnations. */
+/* Such a map has no incarnations. */
 static bool is_from_conf(const struct cluster_map *map)
 {
     return map->version == 1;
@@ -16,8 +15,7 @@ static bool is_from_conf(const struct cluster_map *map)
 
 bool topology_is_large(const struct cluster_map *map)
 {
-    return map->n_nodes > TOPOLOGY_SMALL_MAX &&
-           (map->feature_level >= FEATURE_LEVEL_COHERENCE || is_from_conf(map));
+    return map->n_nodes > TOPOLOGY_SMALL_MAX;
 }
 
 /* An odd step visits all numbers below a power of two. */

@@ -15,8 +15,6 @@
 #define TOPOLOGY_FAN_OUT \
     8u /* children in the tree, and successors in the ring */
 
-/* Whether the cluster is large. One that may have nodes of an older release is
- * not, because they do not report to the leaders. */
 bool topology_is_large(const struct cluster_map *map);
 
 /* A walk along the *ring*, an order of the node ids in which consecutive ids

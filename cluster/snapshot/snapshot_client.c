@@ -8,7 +8,6 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/array.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/random.h"
 
 #define LEADER_MS 8000
@@ -97,7 +96,7 @@ static int list_after(const struct snapshot_client *client,
                       struct errmsg *msg)
 {
     Gabion__ListSnapshotsReply *list = malloc(sizeof *list);
-    bool has_more = client->map->feature_level >= FEATURE_LEVEL_HISTORY;
+    bool has_more = true;
 
     if (list == NULL) {
         return -ENOMEM;
@@ -181,13 +180,6 @@ int snapshot_client_change(const struct snapshot_client *client,
     Gabion__ChangeSnapshotReply *reply;
     int rc;
 
-    if (client->map->feature_level < FEATURE_LEVEL_HISTORY) {
-        errmsg_set(msg,
-                   "snapshots need feature level %u: upgrade all nodes, see "
-                   "gabion status",
-                   FEATURE_LEVEL_HISTORY);
-        return -EOPNOTSUPP;
-    }
     if (request->action == GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE) {
         request->id = random_id();
     }

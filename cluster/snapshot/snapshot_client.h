@@ -17,8 +17,8 @@ struct snapshot_client {
     void *context;
 };
 
-/* List all snapshots that the caller may see, or all schedules. The list is
- * empty below FEATURE_LEVEL_HISTORY. Free it with snapshot_list_free().
+/* List all snapshots that the caller may see, or all schedules. Free the list
+ * with snapshot_list_free().
  *
  * Errors, described in `msg`: those of leader_call_run(); -EIO */
 MUST_CHECK int snapshot_client_list(const struct snapshot_client *client,

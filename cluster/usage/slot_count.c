@@ -2,14 +2,12 @@
 
 #include <errno.h>
 
-#include "common/feature.h"
-
 int slot_count_add(struct stub_route route,
                    const struct cluster_map *map,
                    uint32_t shard,
                    uint64_t inodes[METADATA_SLOTS])
 {
-    uint64_t from = map->feature_level >= FEATURE_LEVEL_BALANCER ? 1 : 0;
+    uint64_t from = 1;
     int rc;
 
     do {

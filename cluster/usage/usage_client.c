@@ -10,7 +10,6 @@
 #include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
 
@@ -30,9 +29,6 @@ static int send_to_usage(struct stub_route route,
         .should_abort = client->should_abort, .context = client->context);
     int rc;
 
-    if (client->map->feature_level < FEATURE_LEVEL_USAGE) {
-        return -EOPNOTSUPP;
-    }
     if (clock_mono_ms() < client->down_until_ms[shard]) {
         return -EHOSTUNREACH;
     }

@@ -1,7 +1,7 @@
 /* Calls the RPCs of proto/usage.proto, for nodes and tools. One thread at a
  * time may use a client. Calls block.
  *
- * Common errors: -EOPNOTSUPP the feature level is too low; -ERR_SLOT_MOVED the
+ * Common errors: -ERR_SLOT_MOVED the
  * map is outdated; -EPROTO; those of leader_call_run() */
 #pragma once
 

@@ -472,9 +472,7 @@ static void bind_unknown(struct rpc_request *request)
     }
     request->is_probe =
         request->binding != NULL ||
-        grpc_slice_str_cmp(request->details.method, RPC_PROBE_METHOD) == 0 ||
-        grpc_slice_str_cmp(request->details.method,
-                           EXPRESS_OLD_TICKET_METHOD) == 0;
+        grpc_slice_str_cmp(request->details.method, RPC_PROBE_METHOD) == 0;
 }
 
 /* Release what gRPC wrote while the request was armed. */

@@ -8,7 +8,6 @@
 
 #include "cluster/calls/routes.h"
 #include "cluster/map/cluster_admins.h"
-#include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "storaged/state/map_tracker.h"
@@ -95,9 +94,7 @@ static int record(struct admin_recorder *recorder, struct cluster_admin *admin)
     struct cluster_map *map = map_tracker_get(recorder->maps);
     int rc = 0;
 
-    if (map->feature_level < FEATURE_LEVEL_REVOCATION) {
-        rc = -EOPNOTSUPP;
-    } else if (is_missing(map, admin->name, admin->certificate.serial)) {
+    if (is_missing(map, admin->name, admin->certificate.serial)) {
         rc = call_leader(recorder, map, admin);
     }
     cluster_map_unref(map);

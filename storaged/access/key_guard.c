@@ -58,7 +58,7 @@ int key_guard_check(const struct cluster_map *map,
             errmsg_set(
                 msg,
                 "the data is encrypted with the key of a removed volume: write "
-                "it again, and upgrade a client of release 0.3.0 or earlier");
+                "it again");
             return -EINVAL;
         }
     }

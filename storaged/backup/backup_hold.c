@@ -4,11 +4,9 @@
 #include <stdlib.h>
 
 #include "cluster/calls/hold_client.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "common/random.h"
 #include "common/thread/worker.h"
-#include "storaged/backup/legacy_hold.h"
 
 #define OPEN_MS  60000
 #define RENEW_MS 5000
@@ -17,7 +15,6 @@ struct backup_hold {
     const struct backup *backup; /* borrowed */
     uint64_t id;                 /* 0: there is no hold to change */
     struct worker renewer;
-    struct legacy_hold *garbage; /* owned; NULL from FEATURE_LEVEL_HOLDS on */
 };
 
 static int change(const struct backup_hold *hold,
@@ -58,17 +55,13 @@ int backup_hold_new(const struct backup *backup,
                     struct errmsg *msg)
 {
     struct backup_hold *hold = calloc(1, sizeof *hold);
-    int rc = 0;
+    int rc;
 
     if (hold == NULL) {
         return -ENOMEM;
     }
     hold->backup = backup;
-    if (backup->map->feature_level >= FEATURE_LEVEL_HOLDS) {
-        rc = open_hold(hold, msg);
-    } else if (backup->map->feature_level >= FEATURE_LEVEL_WHOLE_FILES) {
-        rc = legacy_hold_new(backup->rpc, backup->map, &hold->garbage);
-    }
+    rc = open_hold(hold, msg);
     if (rc != 0) {
         backup_hold_free(hold);
         return rc;
@@ -101,7 +94,6 @@ void backup_hold_free(struct backup_hold *hold)
     if (hold != NULL) {
         worker_stop(&hold->renewer);
         (void)change(hold, GABION__HOLD_ACTION__HOLD_END, 0, NULL);
-        legacy_hold_free(hold->garbage);
         free(hold);
     }
 }

@@ -1,9 +1,7 @@
 /* The hold of a running backup on the objects that it refers to (meta_hold.h).
  *
  * A thread renews the open hold, so it ends a minute after the process is
- * killed. The holds of earlier backups stay until this one is complete. Below
- * FEATURE_LEVEL_HOLDS, objects are held only until backup_hold_free()
- * (legacy_hold.h). */
+ * killed. The holds of earlier backups stay until this one is complete. */
 #pragma once
 
 #include "common/err.h"

@@ -266,7 +266,7 @@ int backup_packs_copy(struct backup_packs *packs,
             return rc;
         }
     }
-    return rc == -ENOENT || rc == -EOPNOTSUPP ? 0 : rc;
+    return rc == -ENOENT ? 0 : rc;
 }
 
 int backup_packs_new(struct rpc_client *rpc,

@@ -4,6 +4,5 @@ storaged_sources += files(
   'backup_manifest.c',
   'backup_packs.c',
   'backup_point.c',
-  'legacy_hold.c',
   'restore.c',
 )

@@ -159,20 +159,11 @@ static int open_sources(struct extract *extract)
 }
 
 /* Report where a shard's metadata comes from, and count its inodes. */
-static int describe_shard(struct extract *extract,
-                          const struct shard_copy *shard)
+static void describe_shard(struct extract *extract,
+                           const struct shard_copy *shard)
 {
-    Gabion__ShardStatsReply *stats;
-    uint64_t n_inodes = 0;
-    int rc = meta_read_stats(shard->reader, &stats);
+    uint64_t n_inodes = shard->db->counters.n_inodes;
 
-    if (rc == -ENOMEM) {
-        return rc;
-    }
-    if (rc == 0) {
-        n_inodes = stats->n_inodes;
-        gabion__shard_stats_reply__free_unpacked(stats, NULL);
-    }
     (void)fprintf(extract->report,
                   "shard %" PRIu32 ": %" PRIu64
                   " inodes, from %s, term %" PRIu64 ", index %" PRIu64 "%s\n",
@@ -181,7 +172,6 @@ static int describe_shard(struct extract *extract,
                   shard->is_damaged ? "; damaged: files may be missing" : "");
     extract->copy.n_inodes += n_inodes;
     extract->n_damaged += shard->is_damaged;
-    return 0;
 }
 
 /* Whether `text` is the snapshot's DIR@NAME. */
@@ -227,7 +217,7 @@ static int find_snapshot(struct extract *extract)
         return -ENOMEM;
     }
     gabion__list_snapshots_reply__init(list);
-    if (rc == 0 && meta_db_feature_level(db) >= FEATURE_LEVEL_HISTORY) {
+    if (rc == 0 && meta_db_has_history(db)) {
         rc = catalog_table_read(&db->writer, false, 0, INT32_MAX, list);
     }
     if (rc == 0) {
@@ -241,16 +231,13 @@ static int find_snapshot(struct extract *extract)
     return rc;
 }
 
-static int describe_shards(struct extract *extract)
+static void describe_shards(struct extract *extract)
 {
-    int rc = 0;
-
-    for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
         if (extract->shards.shards[i].db != NULL) {
-            rc = describe_shard(extract, &extract->shards.shards[i]);
+            describe_shard(extract, &extract->shards.shards[i]);
         }
     }
-    return rc;
 }
 
 /* ------------------------------------------------------------------- copying
@@ -299,10 +286,11 @@ static int run(struct extract *extract)
         rc = extract_keys_open(&extract->keys, extract->options->keys,
                                &extract->shards, extract->msg);
     }
-    if (rc == 0) {
-        rc = describe_shards(extract);
+    if (rc != 0) {
+        return rc;
     }
-    if (rc == 0 && extract->options->snapshot != NULL) {
+    describe_shards(extract);
+    if (extract->options->snapshot != NULL) {
         rc = find_snapshot(extract);
     }
     return rc == 0 ? copy_tree(extract) : rc;

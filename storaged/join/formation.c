@@ -297,11 +297,6 @@ static enum problem take_choice(struct formation *formation,
 {
     enum problem problem = compare_choice(formation, peer, reply);
 
-    if (formation->round.parent != NULL &&
-        reply->feature_level < FEATURE_LEVEL_COHERENCE) {
-        formation->round.parent = NULL;
-        formation_round_restart(&formation->round);
-    }
     return problem == NO_PROBLEM && formation->round.parent != NULL &&
                    formation->choice == NULL && reply->n_chosen > 0
                ? copy_choice(formation, reply)

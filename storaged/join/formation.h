@@ -19,8 +19,7 @@
  *
  * In a large cluster only the first node calls all others. Each other node
  * calls its parent (cluster/map/topology.h), chooses a copy of the parent's
- * list, and learns from it that the list is agreed. Older releases pass on no
- * list before that, so a node that meets one calls all nodes itself.
+ * list, and learns from it that the list is agreed.
  *
  * A node is JOINING if it was given an empty disk or was added later. It waits
  * until the cluster map assigns replicas to it.

@@ -8,7 +8,6 @@
 
 #include "cluster/map/cluster_settings.h"
 #include "cluster/map/id_list.h"
-#include "common/feature.h"
 #include "common/object/policy.h"
 #include "storaged/membership/identity_change.h"
 #include "storaged/membership/map_edit.h"
@@ -208,11 +207,6 @@ int admin_change_apply(Gabion__ClusterMap *map,
     uint64_t version = map->version + 1;
     int rc;
 
-    if (map->feature_level < FEATURE_LEVEL_ADMINISTRATION) {
-        errmsg_set(msg, "the cluster's feature level is too low; it rises once "
-                        "all nodes are upgraded and running");
-        return -EOPNOTSUPP;
-    }
     switch (request->body_case) {
     case GABION__ADMINISTER_REQUEST__BODY_SETTING:
         rc = set_setting(map, request->setting, msg);

@@ -15,7 +15,7 @@
  * A new default policy also raises the number of metadata replicas to what it
  * implies, unless cluster.conf has chosen another number.
  *
- * Errors, described in `msg`: -EOPNOTSUPP the feature level is too low; -ENOENT
+ * Errors, described in `msg`: -ENOENT
  * no such node; -ENOSPC too few nodes for the policy; -EINVAL; -EALREADY
  * nothing would change; -ENOMEM, -EIO; those of identity_change_apply() */
 MUST_CHECK int admin_change_apply(Gabion__ClusterMap *map,

@@ -117,7 +117,7 @@ static int replace_root(Gabion__ClusterMap *map, uint64_t old, uint64_t root)
 {
     int rc = -EINVAL;
 
-    if (map->feature_level < FEATURE_LEVEL_REVOCATION || ino_realm(root) == 0) {
+    if (ino_realm(root) == 0) {
         return rc;
     }
     for (size_t i = 0; i < map->n_client && rc != -EBUSY; i++) {
@@ -207,7 +207,7 @@ static int remove_client(Gabion__ClusterMap *map, const char *name)
 static int change_aliases(Gabion__ClusterMap *map,
                           const Gabion__ChangeClientRequest *request)
 {
-    int rc = map->feature_level >= FEATURE_LEVEL_CARRYING ? 0 : -EINVAL;
+    int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < request->n_alias; i++) {
         rc = cluster_aliases_change(map, request->alias[i]);
@@ -291,11 +291,7 @@ static int check_s3_user(const Gabion__ClusterMap *map,
 {
     size_t size = identity_size(user);
 
-    if (cluster_s3_validate(client->name, user, NULL) != 0 ||
-        (user->imported_key[0] != '\0' &&
-         map->feature_level < FEATURE_LEVEL_IMPORTED_KEYS) ||
-        (user->identity != NULL &&
-         map->feature_level < FEATURE_LEVEL_S3_IDENTITIES)) {
+    if (cluster_s3_validate(client->name, user, NULL) != 0) {
         return -EINVAL;
     }
     for (size_t i = 0; i < map->n_client; i++) {
@@ -311,8 +307,6 @@ static int check_s3_user(const Gabion__ClusterMap *map,
     return size <= CLUSTER_S3_TOTAL_SIZE_MAX ? 0 : -E2BIG;
 }
 
-/* The revision also keeps a command of release 0.5.0, which knows no identity,
- * from replacing one by an unrestricted key. */
 static int set_s3_user(Gabion__ClusterMap *map,
                        const Gabion__ChangeClientRequest *request)
 {
@@ -320,9 +314,6 @@ static int set_s3_user(Gabion__ClusterMap *map,
     Gabion__Client *client = find_client(map, request->name);
     int rc;
 
-    if (map->feature_level < FEATURE_LEVEL_WHOLE_FILES) {
-        return -EOPNOTSUPP;
-    }
     if (client == NULL || client->id != request->id) {
         return -ENOENT;
     }
@@ -385,11 +376,8 @@ static int set_mirrored(Gabion__ClusterMap *map,
     int draining_rc;
     int rc;
 
-    if (map->feature_level < FEATURE_LEVEL_HISTORY ||
-        !client_numbers_has(map, request->realm) ||
-        (request->is_draining &&
-         (!request->is_mirrored ||
-          map->feature_level < FEATURE_LEVEL_DRAINING))) {
+    if (!client_numbers_has(map, request->realm) ||
+        (request->is_draining && !request->is_mirrored)) {
         return -EINVAL;
     }
     rc = list_realm(&map->mirrored, &map->n_mirrored, request->realm,
@@ -450,13 +438,8 @@ int client_change_apply(Gabion__ClusterMap *map,
             MAP_CLIENTS_MAX);
     } else if (rc == -ERANGE) {
         errmsg_set(msg, "the rate limit is out of range");
-    } else if (rc == -EOPNOTSUPP) {
-        errmsg_set(msg, "S3 users need feature level %u",
-                   FEATURE_LEVEL_WHOLE_FILES);
     } else if (rc == -EBUSY && request->s3 != NULL) {
-        errmsg_set(msg,
-                   "the access key of %s was changed concurrently, or this "
-                   "command is too old for its policy and keys",
+        errmsg_set(msg, "the access key of %s was changed concurrently",
                    request->name);
     } else if (rc == -EKEYREVOKED) {
         errmsg_set(msg, "a new key of %s has been revoked", request->name);

@@ -14,7 +14,7 @@
  * Errors, described in `msg`: -EINVAL invalid client name, confinement or
  * access key; -EEXIST the name exists with another id; -ENOENT no such client;
  * -ENOSPC too many clients, including removed ones; -ERANGE a limit is out of
- * range; -EOPNOTSUPP the feature level has no S3 users; -EBUSY the client has
+ * range; -EBUSY the client has
  * another access key; -EALREADY nothing would change; -ENOMEM */
 MUST_CHECK int client_change_apply(Gabion__ClusterMap *map,
                                    const Gabion__ChangeClientRequest *request,

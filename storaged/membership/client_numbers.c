@@ -7,7 +7,6 @@
 
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
-#include "common/feature.h"
 
 static uint32_t number_of(const Gabion__Client *client)
 {
@@ -97,7 +96,7 @@ void client_numbers_begin(Gabion__ClusterMap *map, uint64_t next_session)
 {
     Gabion__Confines *confines = map->client[map->n_client - 1]->confines;
 
-    if (confines != NULL && map->feature_level >= FEATURE_LEVEL_COHERENCE) {
+    if (confines != NULL) {
         confines->first_session = next_session;
     }
 }

@@ -14,7 +14,7 @@ uint32_t client_numbers_choose(const Gabion__ClusterMap *map,
                                const struct realm_set *resting);
 
 /* Record the session counter of shard 0 in the entry that was just added, for
- * cluster_reuse_predates(). Does nothing below FEATURE_LEVEL_COHERENCE. */
+ * cluster_reuse_predates(). */
 void client_numbers_begin(Gabion__ClusterMap *map, uint64_t next_session);
 
 /* Drop the entries of removed clients that have no number, or one that is

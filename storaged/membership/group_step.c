@@ -193,7 +193,7 @@ static struct group_step remove_rest(const struct group_view *view,
     return is_listed(shard, view->self) ? none : hand_over(view, shard);
 }
 
-/* Older clients call only the replicas that the map lists. */
+/* Clients find a leader sooner among the replicas that the map lists. */
 static struct group_step give_way(const struct group_view *view,
                                   const struct cluster_shard *shard)
 {

@@ -3,8 +3,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "common/feature.h"
-
 /* NULL if there is no such entry. */
 static Gabion__AdminIdentity *find(const Gabion__ClusterMap *map,
                                    const char *name,
@@ -137,11 +135,6 @@ int identity_change_apply(Gabion__ClusterMap *map,
 {
     int rc;
 
-    if (map->feature_level < FEATURE_LEVEL_REVOCATION) {
-        errmsg_set(msg, "the list of identities needs feature level %u",
-                   FEATURE_LEVEL_REVOCATION);
-        return -EOPNOTSUPP;
-    }
     if (!is_valid(change)) {
         errmsg_set(msg, "invalid action, name or serial number");
         return -EINVAL;

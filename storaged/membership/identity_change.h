@@ -7,9 +7,8 @@
 /* Apply an untrusted request, without changing the map's version. After an
  * error the caller must discard the map.
  *
- * Errors, described in `msg`: -EOPNOTSUPP the feature level is too low;
- * -EKEYREVOKED the certificate to add is revoked; -ENOSPC the list is full;
- * -EINVAL; -EALREADY nothing would change; -ENOMEM */
+ * Errors, described in `msg`: -EKEYREVOKED the certificate to add is revoked;
+ * -ENOSPC the list is full; -EINVAL; -EALREADY nothing would change; -ENOMEM */
 MUST_CHECK int identity_change_apply(Gabion__ClusterMap *map,
                                      const Gabion__ChangeIdentity *change,
                                      struct errmsg *msg);

@@ -10,7 +10,6 @@
 #include "cluster/map/cluster_classes.h"
 #include "cluster/map/failure_domain.h"
 #include "cluster/map/id_list.h"
-#include "common/feature.h"
 #include "common/object/policy.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
@@ -101,7 +100,7 @@ static bool needs_slower(const Gabion__ClusterMap *map,
     return needs;
 }
 
-/* A failure domain outranks a class. A table from below FEATURE_LEVEL_NARROW
+/* A failure domain outranks a class. A table of release 0.5.0
  * lists no codings, so the tiers count too, and plain copies on all homes,
  * which need the fewest domains. */
 static bool lacks_domains(const Gabion__ClusterMap *map,
@@ -349,17 +348,14 @@ DEFINE_ORDER(by_coding,
              coding,
              policy_k(*coding) << 8 | policy_m(*coding));
 
-/* Errors: -EALREADY it is listed, or cannot be at this level; -ENOMEM */
-static int add_coding(const Gabion__ClusterMap *map,
-                      Gabion__ClassTable *table,
-                      uint32_t tier)
+/* Errors: -EALREADY it is listed; -ENOMEM */
+static int add_coding(Gabion__ClassTable *table, uint32_t tier)
 {
     uint32_t coding = policy_shape(tier);
     uint32_t *codings;
 
     assert(policy_class(coding) == table->disk_class);
-    if (map->feature_level < FEATURE_LEVEL_NARROW ||
-        id_list_has32(table->coding, table->n_coding, coding)) {
+    if (id_list_has32(table->coding, table->n_coding, coding)) {
         return -EALREADY;
     }
     codings = reallocarray(table->coding, table->n_coding + 1, sizeof *codings);
@@ -387,10 +383,10 @@ int map_classes_admit(Gabion__ClusterMap *map,
     }
     rc = map_classes_check(map, tier, msg);
     if (rc != 0 || has_homes) {
-        return rc != 0 ? rc : add_coding(map, table, tier);
+        return rc != 0 ? rc : add_coding(table, tier);
     }
     table = table != NULL ? table : add_table(map, policy_class(tier));
-    if (table == NULL || add_coding(map, table, tier) == -ENOMEM) {
+    if (table == NULL || add_coding(table, tier) == -ENOMEM) {
         return -ENOMEM;
     }
     table->homes = n_blocks;

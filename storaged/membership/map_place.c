@@ -205,22 +205,6 @@ int map_place_add_policy(Gabion__ClusterMap *map,
         errmsg_set(msg, "this node does not support the policy: upgrade it");
         return -EINVAL;
     }
-    if (policy_is_compressed(policy) &&
-        map->feature_level < FEATURE_LEVEL_WHOLE_FILES) {
-        errmsg_set(msg,
-                   "compression needs feature level %d, but the cluster is at "
-                   "level %" PRIu32 "; upgrade and start all nodes",
-                   FEATURE_LEVEL_WHOLE_FILES, map->feature_level);
-        return -EOPNOTSUPP;
-    }
-    if (policy_needs_classes(policy) &&
-        map->feature_level < FEATURE_LEVEL_CLASSES) {
-        errmsg_set(msg,
-                   "classes and tiers need feature level %u: upgrade and start "
-                   "all nodes",
-                   FEATURE_LEVEL_CLASSES);
-        return -EOPNOTSUPP;
-    }
     if (policy_has_tiers(policy) &&
         policy_shape(policy) == policy_shape(policy_cold(policy))) {
         errmsg_set(
@@ -237,8 +221,8 @@ int map_place_add_policy(Gabion__ClusterMap *map,
     return rc;
 }
 
-/* Mounts of earlier releases remember that a policy was admitted, and backups
- * may have it, so it gets its nodes back when the cluster grows again. */
+/* Backups may have a policy that was once admitted, so it gets its nodes back
+ * when the cluster grows again. */
 static bool widen(Gabion__ClusterMap *map)
 {
     uint32_t n_usable = (uint32_t)map_place_count_usable(map);

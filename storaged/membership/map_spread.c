@@ -7,7 +7,6 @@
 
 #include "cluster/map/cluster_classes.h"
 #include "cluster/map/failure_domain.h"
-#include "common/feature.h"
 #include "common/random.h"
 #include "storaged/membership/map_edit.h"
 
@@ -196,12 +195,9 @@ static void replace_leaving(struct spread *spread, Gabion__Shard *shard)
 /* How many of `n` possible replicas are useful. An even number keeps its quorum
  * through no more failures than one fewer. But two replicas, unlike one, keep
  * the metadata through the loss of a disk. */
-static size_t count_useful(const Gabion__ClusterMap *map, size_t n)
+static size_t count_useful(size_t n)
 {
-    if (n == 2 && map->feature_level >= FEATURE_LEVEL_COHERENCE) {
-        return n;
-    }
-    return n - (n > 0 && n % 2 == 0);
+    return n - (n > 2 && n % 2 == 0);
 }
 
 /* How many replicas a shard shall have. */
@@ -210,7 +206,7 @@ static size_t target(const struct spread *spread, const Gabion__Shard *shard)
     size_t n = spread->map->replicas < spread->n_usable ? spread->map->replicas
                                                         : spread->n_usable;
 
-    n = count_useful(spread->map, n);
+    n = count_useful(n);
     return n > shard->n_replica ? n : shard->n_replica;
 }
 
@@ -466,8 +462,7 @@ int map_spread_trim(Gabion__ClusterMap *map, bool allows_pair)
     struct spread spread = { 0 };
     int rc = begin(&spread, map);
     size_t n = spread.n_usable;
-    bool is_pair =
-        allows_pair && n == 2 && map->feature_level >= FEATURE_LEVEL_NARROW;
+    bool is_pair = allows_pair && n == 2;
 
     n -= n > 0 && n % 2 == 0 && !is_pair;
     for (size_t i = 0; i < map->n_shard && rc == 0; i++) {
@@ -518,7 +513,7 @@ static int add_shard(struct spread *spread)
     Gabion__Shard *shard = n > 0 ? new_shard(spread->map, n) : NULL;
     int rc = shard != NULL ? 0 : n > 0 ? -ENOMEM : -ENOSPC;
 
-    n = count_useful(spread->map, n);
+    n = count_useful(n);
     for (size_t i = 0; i < n && rc == 0; i++) {
         struct holder *holder;
 

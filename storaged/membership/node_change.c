@@ -6,7 +6,6 @@
 
 #include "cluster/map/cluster_classes.h"
 #include "cluster/map/id_list.h"
-#include "common/feature.h"
 #include "storaged/membership/map_classes.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
@@ -139,12 +138,6 @@ static int rezone(Gabion__ClusterMap *map,
     uint64_t version = map->version;
     int rc = 0;
 
-    if (map->feature_level < FEATURE_LEVEL_WHOLE_FILES) {
-        errmsg_set(msg,
-                   "zones can change only when all nodes run this release: "
-                   "upgrade and start all nodes");
-        return -EOPNOTSUPP;
-    }
     if (!zone_is_valid(request->zone, request->zone_name)) {
         errmsg_set(msg, "the name of the zone is invalid");
         return -EINVAL;
@@ -171,12 +164,6 @@ static int reclassify(Gabion__ClusterMap *map,
                       uint32_t *ret_node,
                       struct errmsg *msg)
 {
-    if (map->feature_level < FEATURE_LEVEL_CLASSES) {
-        errmsg_set(msg,
-                   "classes need feature level %u: upgrade and start all nodes",
-                   FEATURE_LEVEL_CLASSES);
-        return -EOPNOTSUPP;
-    }
     if (request->disk_class >= DISK_CLASSES) {
         errmsg_set(msg, "this node does not know the class: upgrade it");
         return -EINVAL;
@@ -245,8 +232,7 @@ uint32_t node_change_narrow(Gabion__ClusterMap *map,
     bool has_node = false;
     uint32_t n_left = 0;
 
-    if (map->feature_level < FEATURE_LEVEL_CENSUS ||
-        (!removes && request->change != GABION__NODE_CHANGE__NODE_DRAIN)) {
+    if (!removes && request->change != GABION__NODE_CHANGE__NODE_DRAIN) {
         return 0;
     }
     for (size_t i = 0; i < map->n_node; i++) {

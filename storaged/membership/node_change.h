@@ -11,7 +11,6 @@
  * Errors, described in `msg`: -ENOENT no such node; -ENOSPC too few other nodes
  * for the blocks or replicas; -EBUSY the node to remove is still assigned
  * blocks or replicas; -EINVAL unknown change, or an invalid weight or zone;
- * -EOPNOTSUPP the feature level is too low;
  * -EALREADY nothing would change; -ENOMEM, -EIO */
 MUST_CHECK int node_change_apply(Gabion__ClusterMap *map,
                                  const Gabion__ChangeNodeRequest *request,

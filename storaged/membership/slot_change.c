@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "cluster/map/cluster_slots.h"
-#include "common/feature.h"
 #include "storaged/membership/map_spread.h"
 
 static int check_request(const Gabion__ClusterMap *map,
@@ -44,7 +43,6 @@ int slot_change_set_target(Gabion__ClusterMap *map,
                            struct errmsg *msg)
 {
     const uint8_t *target = request->slot_shard.data;
-    bool has_level = map->feature_level >= FEATURE_LEVEL_BALANCER;
     int rc = check_request(map, request, msg);
 
     if (rc == 0 && map->slots == NULL) {
@@ -54,11 +52,11 @@ int slot_change_set_target(Gabion__ClusterMap *map,
         return rc;
     }
     if (request->n_shards == map->n_shard &&
-        (!has_level || map->slots->automatic == request->automatic) &&
+        map->slots->automatic == request->automatic &&
         memcmp(map->slots->target.data, target, METADATA_SLOTS) == 0) {
         return -EALREADY;
     }
-    map->slots->automatic = has_level && request->automatic;
+    map->slots->automatic = request->automatic;
     memcpy(map->slots->target.data, target, METADATA_SLOTS);
     while (rc == 0 && map->n_shard < request->n_shards) {
         rc = map_spread_add_shard(map);

@@ -1,10 +1,7 @@
 #include "storaged/membership/slot_relief.h"
 
 #include <assert.h>
-#include <string.h>
 #include <sys/param.h>
-
-#include "cluster/map/legacy_map.h"
 
 /* The most that may remain of the pressure. A smaller gain could be noise, and
  * the slots might move back. */
@@ -18,27 +15,22 @@
 /* Less than this fraction of `excess` is few inodes. */
 #define FEW_DIVISOR 128u
 
-struct range {
-    unsigned first;
-    unsigned end;
-};
-
 struct step {
-    struct range part; /* of the source */
+    unsigned first; /* the slots that move, as indexes of `search.slots` */
+    unsigned end;
     uint32_t receiver;
-    uint32_t heir; /* the receiver itself, if that keeps its range */
     double cost;
 };
 
 struct search {
     const struct slot_relief *relief; /* borrowed */
-    const uint8_t *shards;            /* borrowed: by slot */
     uint32_t source;
-    struct range ranges[SHARDS_MAX];
+    unsigned slots[METADATA_SLOTS]; /* of the source, ascending */
+    unsigned n_slots;
     struct slot_load limit;
     struct slot_load total; /* of the source */
     uint64_t highest;       /* number of inodes in a shard */
-    struct step best;       /* `part.end` is 0 if there is none */
+    struct step best;       /* `end` is 0 if there is none */
 };
 
 struct slot_relief_limits slot_relief_limits(void)
@@ -118,10 +110,6 @@ static bool is_final(const struct search *search,
         2 * (merged.n_inodes - MIN(merged.n_inodes, search->highest)) /
         (relief->n_shards - 1);
 
-    if (step->heir != step->receiver) {
-        before += square(relief->shards[step->heir].n_inodes);
-        after += square(part.n_inodes);
-    }
     return after > before && merged.n_inodes + n_lower < search->limit.n_inodes;
 }
 
@@ -129,114 +117,76 @@ static bool is_final(const struct search *search,
 static bool is_worthwhile(const struct search *search,
                           const struct step *step,
                           struct slot_load part,
-                          struct slot_load merged,
-                          uint64_t n_moved)
+                          struct slot_load merged)
 {
     return search->relief->is_lasting ||
            search->total.n_inodes > search->limit.n_inodes ||
-           n_moved < search->relief->excess.n_inodes / FEW_DIVISOR ||
+           part.n_inodes < search->relief->excess.n_inodes / FEW_DIVISOR ||
            is_final(search, step, part, merged);
 }
 
-/* Keep the step, whose part has the load `part`, if it is the best so far. */
+/* Keep the step, whose slots have the load `part`, if it is the best so far. */
 static void consider(struct search *search,
                      struct step step,
                      struct slot_load part)
 {
     const struct slot_relief *relief = search->relief;
-    struct range all = search->ranges[search->source];
-    bool has_heir = step.heir != step.receiver;
-    struct slot_load own = relief->shards[step.receiver];
-    struct slot_load merged =
-        plus(own, has_heir ? relief->shards[step.heir] : part);
-    uint64_t n_moved = part.n_inodes + (has_heir ? own.n_inodes : 0);
-    unsigned n_slots = step.part.end - step.part.first;
-    double peak = pressure(minus(search->total, part), search->limit);
+    struct slot_load merged = plus(relief->shards[step.receiver], part);
+    unsigned n_slots = step.end - step.first;
+    double peak = MAX(pressure(minus(search->total, part), search->limit),
+                      pressure(merged, search->limit));
 
-    assert(step.receiver != search->source && step.part.first > 0);
-    assert(step.part.first < step.part.end && n_slots < all.end - all.first);
-    assert(step.part.first == all.first || step.part.end == all.end);
-    peak = MAX(peak, pressure(part, search->limit));
-    peak = MAX(peak, pressure(merged, search->limit));
-    if (step.heir == search->source || relief->is_excluded[step.receiver] ||
-        relief->is_excluded[step.heir] ||
-        !is_worthwhile(search, &step, part, merged, n_moved) ||
+    assert(step.first < step.end && n_slots < search->n_slots);
+    if (!is_worthwhile(search, &step, part, merged) ||
         peak >= PRESSURE_LEFT * pressure(search->total, search->limit)) {
         return;
     }
     step.cost =
-        peak + MOVED_WEIGHT * (double)n_moved / (double)search->limit.n_inodes +
-        UNEVEN_WEIGHT *
-            (has_heir + MAX(n_slots, all.end - all.first - n_slots));
-    if (search->best.part.end == 0 || step.cost < search->best.cost) {
+        peak +
+        MOVED_WEIGHT * (double)part.n_inodes / (double)search->limit.n_inodes +
+        UNEVEN_WEIGHT * MAX(n_slots, search->n_slots - n_slots);
+    if (search->best.end == 0 || step.cost < search->best.cost) {
         search->best = step;
     }
 }
 
 /* Consider each receiver for one end of the source. Slot 0 cannot move. */
 static void offer(struct search *search,
-                  struct range part,
+                  unsigned first,
+                  unsigned end,
                   struct slot_load load)
 {
-    for (uint32_t i = 0; part.first > 0 && i < search->relief->n_shards; i++) {
-        struct range own = search->ranges[i];
-        struct step step = { .part = part, .receiver = i, .heir = i };
-
-        if (own.end == part.first || own.first == part.end) {
-            consider(search, step, load);
-        }
-        if (i == search->source || own.first == 0) {
-            continue;
-        }
-        step.heir = search->shards[own.first - 1];
-        consider(search, step, load);
-        if (own.end < METADATA_SLOTS) {
-            step.heir = search->shards[own.end];
-            consider(search, step, load);
+    for (uint32_t i = 0;
+         search->slots[first] != 0 && i < search->relief->n_shards; i++) {
+        if (i != search->source && !search->relief->is_excluded[i]) {
+            consider(search, (struct step){ first, end, .receiver = i }, load);
         }
     }
-}
-
-static void assign(uint8_t *shards, struct range range, uint32_t shard)
-{
-    memset(&shards[range.first], (int)shard, range.end - range.first);
 }
 
 bool slot_relief_plan(const struct slot_relief *relief,
                       uint32_t source,
                       uint8_t shards[METADATA_SLOTS])
 {
-    struct search search = { relief, shards, source,
-                             .limit = find_limit(relief) };
-    const struct range *all = &search.ranges[source];
+    struct search search = { relief, source, .limit = find_limit(relief) };
     struct slot_load low = { 0 };
 
-    if (!legacy_map_has_ranges(shards, relief->n_shards)) {
-        return false;
-    }
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
-        struct range *range = &search.ranges[shards[slot]];
-
-        *range =
-            (struct range){ range->end == 0 ? slot : range->first, slot + 1 };
         if (shards[slot] == source) {
+            search.slots[search.n_slots++] = slot;
             search.total = plus(search.total, relief->slots[slot]);
         }
     }
     for (size_t i = 0; i < relief->n_shards; i++) {
         search.highest = MAX(search.highest, relief->shards[i].n_inodes);
     }
-    for (unsigned cut = all->first + 1; cut < all->end; cut++) {
-        low = plus(low, relief->slots[cut - 1]);
-        offer(&search, (struct range){ all->first, cut }, low);
-        offer(&search, (struct range){ cut, all->end },
-              minus(search.total, low));
+    for (unsigned cut = 1; cut < search.n_slots; cut++) {
+        low = plus(low, relief->slots[search.slots[cut - 1]]);
+        offer(&search, 0, cut, low);
+        offer(&search, cut, search.n_slots, minus(search.total, low));
     }
-    if (search.best.part.end == 0) {
-        return false;
+    for (unsigned i = search.best.first; i < search.best.end; i++) {
+        shards[search.slots[i]] = (uint8_t)search.best.receiver;
     }
-    assign(shards, search.ranges[search.best.receiver], search.best.heir);
-    assign(shards, search.best.part, search.best.receiver);
-    assert(legacy_map_has_ranges(shards, relief->n_shards));
-    return true;
+    return search.best.end != 0;
 }

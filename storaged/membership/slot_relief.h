@@ -1,13 +1,8 @@
 /* Decides whether a shard is overloaded, and which slots relieve it. Pure.
  *
- * Unlike a rebalance, a relief involves at most three shards, so its cost does
- * not grow with the cluster. Each shard keeps one range of slots, as release
- * 0.1 needs. One end of the overloaded range goes to a *receiver*. Unless that
- * is its neighbour, the receiver leaves its own range to an *heir* beside it:
- *
- *     before      0000 1111 2222 3333
- *     neighbour   0011 1111 2222 3333
- *     heir 2      0033 1111 2222 2222 */
+ * Unlike a rebalance, a relief involves only two shards, so its cost does not
+ * grow with the cluster. The lowest or the highest slots of the overloaded
+ * shard go to a *receiver*. */
 #pragma once
 
 #include <stddef.h>
@@ -39,7 +34,7 @@ struct slot_relief {
     struct slot_load
         slots[METADATA_SLOTS]; /* only those of the source matter */
     bool is_lasting; /* the source's overload is longer than a daily job's */
-    bool is_excluded[SHARDS_MAX]; /* must be neither receiver nor heir */
+    bool is_excluded[SHARDS_MAX]; /* must not be the receiver */
 };
 
 /* The shard's load as a multiple of its limit: above 1, it is overloaded. */
@@ -47,9 +42,9 @@ double slot_relief_pressure(const struct slot_relief *relief, uint32_t shard);
 
 /* Change `shards`, the shard of each slot, to relieve `source`. Each shard that
  * is involved then has at most four fifths of the pressure that the source had.
- * Returns false and changes nothing if that is not possible, or if some shard
- * does not have exactly one range. Loads that take turns cause only a finite
- * number of moves, unless they are lasting or move few inodes. */
+ * Returns false and changes nothing if that is not possible. Loads that take
+ * turns cause only a finite number of moves, unless they are lasting or move
+ * few inodes. */
 bool slot_relief_plan(const struct slot_relief *relief,
                       uint32_t source,
                       uint8_t shards[METADATA_SLOTS]);

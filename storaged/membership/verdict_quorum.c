@@ -21,7 +21,6 @@ struct ballot {
     size_t n;
     size_t n_unconfirmed;
     size_t n_replicas;
-    unsigned abstentions; /* mask: replicas without the method */
     unsigned votes[CLASSIFY_OBJECTS_MAX]; /* masks: replicas that agree */
 
     Gabion__JudgeObjectsRequest request;
@@ -67,14 +66,10 @@ static void add_votes(struct ballot *ballot,
     }
 }
 
-/* The verdict of the leader stands if it is the only replica, or if no replica
- * can vote. */
+/* The verdict of the leader stands if it is the only replica. */
 static void count_votes(struct ballot *ballot)
 {
-    int n_voters =
-        (int)ballot->n_replicas - __builtin_popcount(ballot->abstentions);
-    int n_needed =
-        ballot->n_replicas > 1 && n_voters > 0 ? n_voters / 2 + 1 : 0;
+    int n_needed = ballot->n_replicas > 1 ? (int)ballot->n_replicas / 2 + 1 : 0;
 
     ballot->n_unconfirmed = 0;
     for (size_t i = 0; i < ballot->n; i++) {
@@ -90,11 +85,8 @@ static bool receive(void *context, size_t place, const struct rpc_call *call)
     struct ballot *ballot = context;
 
     if (call->rc == 0) {
-        ballot->abstentions &= ~(1u << place);
         add_votes(ballot, place,
                   (const Gabion__JudgeObjectsReply *)call->reply);
-    } else if (call->rc == -ENOSYS) {
-        ballot->abstentions |= 1u << place;
     }
     count_votes(ballot);
     return ballot->n_unconfirmed == 0;

@@ -6,8 +6,7 @@
  * of the replicas in the cluster map return the same verdict from their own
  * databases (Meta.ReadVerdicts).
  *
- * A replica of a release without that method cannot vote and is left out of the
- * count, so that space is reclaimed during an upgrade. A replica that is
+ * A replica that is
  * unreachable stays in the count, except that of a pair's detached node, which
  * never serves again. */
 #pragma once

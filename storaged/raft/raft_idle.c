@@ -84,7 +84,7 @@ void raft_idle_send(struct raft_idle *idle,
                     Gabion__RaftMessage *message)
 {
     if (is_answer(message)) {
-        message->append_entries_result->can_pause = true;
+        message->append_entries_result->can_pause = true; /* for 0.6.0 */
     } else if (is_heartbeat(message)) {
         if (now_ms != idle->round_ms) {
             begin_round(idle, now_ms, n_members);
@@ -99,8 +99,7 @@ void raft_idle_send(struct raft_idle *idle,
 static bool allows_pause(const Gabion__RaftAppendEntriesResult *answer,
                          uint64_t committed)
 {
-    return answer->can_pause && answer->rejected == 0 &&
-           answer->last_log_index == committed;
+    return answer->rejected == 0 && answer->last_log_index == committed;
 }
 
 void raft_idle_receive(struct raft_idle *idle,

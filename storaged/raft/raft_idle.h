@@ -8,9 +8,7 @@
  * leader is detected later by at most one pause.
  *
  * Raft's safety does not depend on clocks. A follower that misses the message
- * polls for votes, which the others refuse and which wakes the leader. The
- * followers of older releases do not report `can_pause`, and their groups never
- * pause.
+ * polls for votes, which the others refuse and which wakes the leader.
  *
  * All times are real time unless they are called group time. */
 #pragma once

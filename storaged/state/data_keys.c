@@ -12,7 +12,6 @@
 #include "cluster/map/cluster_keys.h"
 #include "common/clock.h"
 #include "common/crypto/key_file.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 
@@ -254,14 +253,6 @@ static int admit(const struct data_keys *keys,
     struct cluster_key key = { .number = file->newest };
     int rc = used != NULL ? check_newer(keys, file, map, used, msg) : 0;
 
-    if (rc == 0 && key_version_is_extended(key.number) &&
-        map->feature_level < FEATURE_LEVEL_KEY_VERSIONS) {
-        errmsg_set(msg,
-                   "key %" PRIu32
-                   " needs feature level %u: upgrade and start all nodes",
-                   key.number, FEATURE_LEVEL_KEY_VERSIONS);
-        return -ENOKEY;
-    }
     if (rc == 0) {
         rc = cipher_key_check_value(&file->keys[key.number], &key.check);
     }

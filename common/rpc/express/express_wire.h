@@ -31,9 +31,8 @@
 #include "common/tls/psk_stream.h"
 
 /* The request of this method is empty, and its reply is a ticket. A new format
- * needs a new method. Release 0.5.0 calls the second one, which is refused. */
-#define EXPRESS_TICKET_METHOD     "/gabion.Rpc/Ticket"
-#define EXPRESS_OLD_TICKET_METHOD "/gabion.Rpc/Express"
+ * needs a new method. */
+#define EXPRESS_TICKET_METHOD "/gabion.Rpc/Ticket"
 
 #define EXPRESS_MAGIC    "GABIONX2"
 #define EXPRESS_TEXT_MAX 500u

@@ -1,6 +1,6 @@
 /* The header of Forward is "NODE METHOD". That of Deliver is "METHOD ROLE
  * ADDRESS SERIAL". Without TLS the role is "-". The serial number of the
- * caller's certificate is missing then, and from releases up to 0.3.
+ * caller's certificate is missing then.
  *
  * A forwarded RPC_PROBE_METHOD asks whether this node can be the relay:
  *

@@ -1,5 +1,4 @@
 storaged_sources += files(
-  'legacy_rules.c',
   'meta_check.c',
   'meta_check_usage.c',
   'meta_crossings.c',

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storaged/meta/check/level_rules.h"
 #include "storaged/meta/check/meta_check_internal.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
@@ -24,6 +23,12 @@
 
 /* Whether a transaction is about to change the inode. */
 #define IS_LOCKED(ino) "((" ino ") IN (SELECT ino FROM lock WHERE name = x''))"
+
+/* The loans of the object `o`, and the hold that keeps it. */
+#define N_ROWS(table)              \
+    "(SELECT count(*) FROM " table \
+    " WHERE session = o.session AND serial = o.serial)"
+#define N_LOANS "(" N_ROWS("loan") " + " N_ROWS("kept") ")"
 
 /* Whether the object with this serial is another shard's. */
 #define IS_BORROWED(serial) "(" serial " >> 56 <> " KEY("shard") ")"
@@ -224,13 +229,15 @@ static const char *const rules[] = {
     " WHERE next_sequence <= (SELECT max(ino & ((1 << 41) - 1)) FROM inode) OR"
     " next_session <= (SELECT max(id) FROM session) OR next_orphan <= (SELECT"
     " max(number) FROM orphan)",
-};
 
-/* The additional rules from FEATURE_LEVEL_WHOLE_FILES on. */
-static const char *const whole_rules[] = {
-    SIZE_RULE("(SELECT coalesce(sum(min(c.end, e.offset + e.length)"
+    /* Cuts, long values, loans and annotations. */
+    "SELECT printf('inode %d: size %d, extents up to %d', ino, i.size,"
+    " max(e.offset + e.length)) FROM extent e JOIN inode i USING (ino)"
+    " WHERE e.offset + e.length > i.size AND e.offset + e.length"
+    " - max(e.offset, i.size) > (SELECT coalesce(sum(min(c.end, e.offset + e.length)"
     " - max(c.start, e.offset, i.size)), 0) FROM cut c WHERE c.ino = e.ino"
-    " AND c.end > max(e.offset, i.size) AND c.start < e.offset + e.length)"),
+    " AND c.end > max(e.offset, i.size) AND c.start < e.offset + e.length)"
+    " GROUP BY ino",
     "SELECT printf('inode %d: the cut from %d to %d is empty or overlaps"
     " another', ino, start, end)"
     " FROM (SELECT ino, start, end, lag(end) OVER (PARTITION BY ino"
@@ -271,11 +278,12 @@ static const char *const whole_rules[] = {
     " mode, nlink)"
     " FROM inode_extra JOIN inode USING (ino)"
     " WHERE draft <> 0 AND (nlink <> 0 OR NOT " META_IS_REGULAR("mode") ")",
-};
 
-/* The additional rules from FEATURE_LEVEL_TRASH on. */
-static const char *const trash_rules[] = {
-    ORPHAN_RULE("i.nlink = 0 AND i.ino NOT IN (SELECT ino FROM trash)"),
+    /* Orphans and the trash. */
+    "SELECT printf('inode %d: nlink %d, orphan %d', i.ino, i.nlink, i.orphan)"
+    " FROM inode i LEFT JOIN orphan o ON o.number = i.orphan AND o.ino = i.ino"
+    " WHERE (i.nlink = 0 AND i.ino NOT IN (SELECT ino FROM trash)) <>"
+    " (o.number IS NOT NULL) OR (i.orphan <> 0) <> (o.number IS NOT NULL)",
     "SELECT printf('inode %d: is in the trash, but does not exist or is a"
     " directory with a name', ino)"
     " FROM trash LEFT JOIN inode USING (ino)"
@@ -287,30 +295,24 @@ static const char *const trash_rules[] = {
     " size)"
     " FROM trash_total"
     " WHERE (n, size) <> (SELECT count(*), coalesce(sum(size), 0) FROM trash)",
-};
 
-/* The additional rules from FEATURE_LEVEL_NARROW on: see meta_prealloc.h. */
-static const char *const prealloc_rules[] = {
+    /* Preallocation: see meta_prealloc.h. */
     "SELECT printf('inode %d: mode %o, %d unwritten bytes, and a list of"
     " preallocated ranges of %d bytes', ino, mode, unwritten,"
     " length(preallocated))"
     " FROM inode"
     " WHERE iif(preallocated IS NULL, unwritten IS NOT NULL, unwritten < 0"
     " OR length(preallocated) % 16 <> 0 OR NOT " META_IS_REGULAR("mode") ")",
-};
 
-/* The additional rules from FEATURE_LEVEL_DORMANCY on. */
-static const char *const reserved_rules[] = {
-    "SELECT printf('inode %d: %d reserved bytes, but %d unwritten ones', ino,"
-    " reserved, unwritten) FROM inode"
-    " WHERE reserved <= 0 OR reserved > coalesce(unwritten, 0)",
-};
-
-/* The additional rules from FEATURE_LEVEL_HOLDS on. */
-static const char *const hold_rules[] = {
-    LIVE_RULE("(SELECT session, serial, length FROM extent UNION ALL"
-    " SELECT session, serial, length FROM old_extent)",
-    "(" N_ROWS("loan") " + " N_ROWS("kept") ")"),
+    /* Live bytes, holds and retention. */
+    "SELECT printf('object %x/%x: live %d, extents of %d bytes, %d loans',"
+    " o.session, o.serial, o.live, coalesce(e.bytes, 0), " N_LOANS ")"
+    " FROM object o LEFT JOIN (SELECT session, serial, sum(length) AS bytes FROM"
+    " (SELECT session, serial, length FROM extent UNION ALL"
+    " SELECT session, serial, length FROM old_extent)"
+    " WHERE session <> 0 GROUP BY session, serial) e ON e.session = o.session"
+    " AND e.serial = o.serial"
+    " WHERE o.live <> coalesce(e.bytes, 0) + o.size * " N_LOANS,
     "SELECT printf('object %x/%x: is kept for a backup, but is in use or"
     " borrowed, or it or its hold does not exist', session, serial)"
     " FROM kept LEFT JOIN object USING (session, serial)"
@@ -330,13 +332,13 @@ static const char *const hold_rules[] = {
     "SELECT printf('inode %d: has a retention, but does not exist', ino)"
     " FROM retention"
     " WHERE ino NOT IN (SELECT ino FROM inode)",
-};
 
-/* The additional rules from FEATURE_LEVEL_HISTORY on, besides those of each
- * table. */
-static const char *const history_rules[] = {
-    INLINE_RULE("(SELECT count(*) FROM old_extent WHERE ino = d.ino"
-    " AND offset = d.offset AND " HISTORY_IS_IN_PLACE ")"),
+    /* Snapshots. Each of their tables has a rule too. */
+    "SELECT printf('inode %d: the inline bytes at %d belong to no extent, or to"
+    " several', ino, offset)"
+    " FROM inline_data d LEFT JOIN extent e USING (ino, offset)"
+    " WHERE (e.session IS 0 AND e.data IS NULL) + (SELECT count(*) FROM old_extent"
+    " WHERE ino = d.ino AND offset = d.offset AND " HISTORY_IS_IN_PLACE ") <> 1",
     "SELECT printf('inode %d: the old extent at %d has lost its bytes or its"
     " object %x/%x', ino, offset, session, serial)"
     " FROM old_extent e LEFT JOIN object USING (session, serial)"
@@ -373,6 +375,13 @@ static const char *const history_rules[] = {
     " number, history.epoch) FROM epoch, history"
     " WHERE number >= history.epoch"
     " OR number NOT IN (SELECT number FROM epoch_realm)",
+};
+
+/* The additional rules from FEATURE_LEVEL_DORMANCY on. */
+static const char *const reserved_rules[] = {
+    "SELECT printf('inode %d: %d reserved bytes, but %d unwritten ones', ino,"
+    " reserved, unwritten) FROM inode"
+    " WHERE reserved <= 0 OR reserved > coalesce(unwritten, 0)",
 };
 /* clang-format on */
 
@@ -445,22 +454,10 @@ static int run_list(struct check *check, const char *const list[], size_t n)
     return rc;
 }
 
-static int run_history_rules(struct check *check)
-{
-    int rc = run_list(check, history_rules,
-                      sizeof history_rules / sizeof history_rules[0]);
-
-    for (size_t i = 0; i < HISTORY_TABLES && rc == 0; i++) {
-        rc = meta_check_rule(check->sql.handle, history_tables[i].check,
-                             check->findings);
-    }
-    return rc;
-}
-
 /* All rules see the same state. Sorting may take more than memory. */
 static int run_rules(struct check *check)
 {
-    uint32_t level = FEATURE_LEVEL_BASE;
+    uint32_t level = 0;
     int rc = meta_sql_exec(&check->sql,
                            "PRAGMA temp_store=FILE; PRAGMA query_only=ON;"
                            "BEGIN");
@@ -478,32 +475,15 @@ static int run_rules(struct check *check)
     if (rc == 0) {
         rc = run_list(check, rules, sizeof rules / sizeof rules[0]);
     }
+    for (size_t i = 0; i < HISTORY_TABLES && rc == 0; i++) {
+        rc = meta_check_rule(check->sql.handle, history_tables[i].check,
+                             check->findings);
+    }
     if (rc == 0) {
-        rc = meta_migrate_read_level(&check->sql, &level);
-    }
-    if (rc == 0 && level >= FEATURE_LEVEL_TRASH) {
-        rc = run_list(check, trash_rules,
-                      sizeof trash_rules / sizeof trash_rules[0]);
-    } else if (rc == 0) {
-        rc = legacy_rules_check(check->sql.handle, level, check->findings);
-    }
-    if (rc == 0 && level >= FEATURE_LEVEL_WHOLE_FILES) {
-        rc = run_list(check, whole_rules,
-                      sizeof whole_rules / sizeof whole_rules[0]);
-    }
-    if (rc == 0 && level >= FEATURE_LEVEL_USAGE) {
         rc = meta_check_usage(check->sql.handle, check->findings);
     }
-    if (rc == 0 && level >= FEATURE_LEVEL_HOLDS) {
-        rc = run_list(check, hold_rules,
-                      sizeof hold_rules / sizeof hold_rules[0]);
-    }
-    if (rc == 0 && level >= FEATURE_LEVEL_HISTORY) {
-        rc = run_history_rules(check);
-    }
-    if (rc == 0 && level >= FEATURE_LEVEL_NARROW) {
-        rc = run_list(check, prealloc_rules,
-                      sizeof prealloc_rules / sizeof prealloc_rules[0]);
+    if (rc == 0) {
+        rc = meta_migrate_read_level(&check->sql, &level);
     }
     if (rc == 0 && level >= FEATURE_LEVEL_DORMANCY) {
         rc = run_list(check, reserved_rules,

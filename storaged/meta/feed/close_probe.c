@@ -6,7 +6,6 @@
 #include <sys/queue.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/feed/feed_service.h"
 #include "storaged/meta/query/meta_read_internal.h"
@@ -87,8 +86,7 @@ static void take_answer(struct close_probe *probe,
     struct question *question = find_open_locked(probe, request->session);
     size_t n = 0;
 
-    if (question == NULL ||
-        (request->serial != 0 && request->serial != question->serial + 1)) {
+    if (question == NULL || request->serial != question->serial + 1) {
         return;
     }
     for (size_t i = 0; i < question->n; i++) {
@@ -155,10 +153,7 @@ size_t close_probe_heartbeat(struct close_probe *probe,
         take_answer(probe, request);
         return 0;
     }
-    question = feed_service_is_on(shard) &&
-                       shard_feature_level(shard) >= FEATURE_LEVEL_TRUE_EVENTS
-                   ? calloc(1, sizeof *question)
-                   : NULL;
+    question = feed_service_is_on(shard) ? calloc(1, sizeof *question) : NULL;
     if (question == NULL) {
         return 0;
     }

@@ -1,9 +1,8 @@
 /* Finds out whether a session has closed the files whose close it has not
- * reported (apply/feed_debts.h). A mount of 0.4.0 or earlier reports none. A
- * later one may have lost a report in a crash, so it is asked about a file that
- * has not changed between two heartbeats.
+ * reported (apply/feed_debts.h). A mount may have lost a report in a crash, so
+ * it is asked about a file that has not changed between two heartbeats.
  *
- * Every release answers one question about open files: its next heartbeat lists
+ * A mount answers one question about open files: its next heartbeat lists
  * the *orphans* of a reply that it still holds. A probe adds the files to those
  * orphans. A mount that has closed one only drops what it has cached of it.
  *

@@ -8,7 +8,6 @@
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/random.h"
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
@@ -308,18 +307,8 @@ void feed_service_serve(struct feed_service *service, struct rpc_request *rpc)
     struct shard_job *job = rpc_request_method(rpc) == &rpc_meta_read_feed
                                 ? &service->job
                                 : &service->names;
-    int rc = -EREMCHG;
+    int rc = job->host->term != 0 ? shard_job_enqueue(job, rpc) : -EREMCHG;
 
-    if (job->host->term != 0 &&
-        shard_feature_level(job->shard) >= FEATURE_LEVEL_COHERENCE) {
-        rc = shard_job_enqueue(job, rpc);
-    } else if (job->host->term != 0) {
-        struct cluster_map *map = shard_job_map(job);
-
-        /* Otherwise the shard is about to migrate. */
-        rc = map->feature_level < FEATURE_LEVEL_COHERENCE ? -EOPNOTSUPP : rc;
-        cluster_map_unref(map);
-    }
     if (rc != 0) {
         meta_reply_result(rpc, job->shard, rc, NULL);
     }

@@ -28,8 +28,6 @@
  * - The map changes, or another replica becomes the leader. The noted replies
  *   are lost, and all steps are repeated. Deleting twice does no harm, even if
  *   two replicas act as leader at once.
- * - A backup needs the objects. After garbage_hold_packs(), passes end
- *   before step 2 until the hold is over.
  * - A delayed op names the object after step 4. The shard remembers forgotten
  *   objects, and later refuses them like orphans (note_mark()), so the object
  *   is not added again. */
@@ -138,8 +136,7 @@ struct garbage {
     uint32_t answered[GARBAGE_BATCH];           /* as in struct waiting */
     size_t n_objects;
     struct verdict_claim claims[GARBAGE_BATCH]; /* of confirm_portion() */
-    bool has_postponed;                 /* the last pass has left objects out */
-    atomic_int_least64_t held_until_ms; /* see garbage_hold_packs() */
+    bool has_postponed; /* the last pass has left objects out */
 
     int64_t pause_end_ms;           /* only an urged pass begins earlier */
     _Atomic int64_t deleted_ms;     /* when a node last deleted objects */
@@ -669,10 +666,6 @@ static int pass(struct garbage *garbage)
         return 0;
     }
     while (rc == 0 && garbage->n_objects > 0) {
-        if (clock_mono_ms() < atomic_load(&garbage->held_until_ms)) {
-            garbage->has_postponed = true;
-            break;
-        }
         rc = delete_portion(garbage);
         if (rc != 0 || round.is_over ||
             worker_is_stopping(&garbage->job.worker)) {
@@ -723,13 +716,6 @@ static int64_t garbage_step(void *context)
 }
 
 /* --------------------------------------------------------------- lifecycle */
-
-void garbage_hold_packs(struct garbage *garbage, uint32_t ms)
-{
-    atomic_store(&garbage->held_until_ms,
-                 clock_mono_ms() +
-                     (ms < GARBAGE_HOLD_MAX_MS ? ms : GARBAGE_HOLD_MAX_MS));
-}
 
 static bool has_garbage(const struct garbage *garbage)
 {

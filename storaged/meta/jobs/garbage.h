@@ -19,15 +19,10 @@
 #define GARBAGE_FRESH_MS        1000  /* see garbage_urge() */
 #define GARBAGE_BACK_OFF_MIN_MS 1000
 #define GARBAGE_BACK_OFF_MAX_MS 60000
-#define GARBAGE_HOLD_MAX_MS     60000u
 
 struct garbage; /* the state of the job */
 
 extern const struct shard_job_type garbage_job;
-
-/* For the next `ms`, at most GARBAGE_HOLD_MAX_MS, delete no object that becomes
- * garbage from now on. This replaces an earlier hold. Any thread. */
-void garbage_hold_packs(struct garbage *garbage, uint32_t ms);
 
 /* A writer waits for space, so begin a pass now, unless one has been urged
  * within GARBAGE_FRESH_MS and nothing has changed since. Returns whether it may

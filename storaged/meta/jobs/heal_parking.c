@@ -5,7 +5,6 @@
 #include <sys/param.h>
 
 #include "cluster/map/id_list.h"
-#include "common/feature.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/query/meta_read_hold.h"
 
@@ -122,9 +121,7 @@ int heal_parking_assign(struct shard *shard,
         has_fast |=
             object_id_class(&work->objects[i].stored.id) > DISK_CLASS_HDD;
     }
-    return has_fast && map->feature_level >= FEATURE_LEVEL_NARROW
-               ? SHARD_QUERY(shard, assign, map, work)
-               : 0;
+    return has_fast ? SHARD_QUERY(shard, assign, map, work) : 0;
 }
 
 /* heal_node.on_reply */

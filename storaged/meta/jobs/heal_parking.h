@@ -5,7 +5,7 @@
  * homes, and deletes it from the faster ones once those have all its blocks.
  * Readers and the collector visit the whole list anyway. The inventory deletes
  * no block of a parked object, and none at all after a restore until repair has
- * brought the blocks back. Needs FEATURE_LEVEL_NARROW. */
+ * brought the blocks back. */
 #pragma once
 
 #include "storaged/meta/jobs/heal_work.h"

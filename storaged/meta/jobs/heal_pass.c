@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "common/random.h"
 #include "common/thread/lock_guard.h"
@@ -192,9 +191,8 @@ static int switch_layout(struct healer *healer)
 
 static bool has_full_class(const struct cluster_map *map)
 {
-    return map->feature_level >= FEATURE_LEVEL_NARROW &&
-           (map->classes[DISK_CLASS_SSD].spill == GABION__SPILL__SPILL_FULL ||
-            map->classes[DISK_CLASS_NVME].spill == GABION__SPILL__SPILL_FULL);
+    return map->classes[DISK_CLASS_SSD].spill == GABION__SPILL__SPILL_FULL ||
+           map->classes[DISK_CLASS_NVME].spill == GABION__SPILL__SPILL_FULL;
 }
 
 /* Mark the objects that have yet to be parked. A full class cannot wait for the

@@ -139,9 +139,6 @@ int64_t heal_verify_started_ms(struct heal_verify *verify, int64_t after_ms)
     for (size_t i = 0; i < verify->n_tracked; i++) {
         const struct polled_instance *polled = &verify->tracked[i].polled;
 
-        if (polled->current != 0 && !polled->has_started_ms) {
-            return HEAL_VERIFY_ALL;
-        }
         if (polled->current != 0 && polled->started_ms > after_ms &&
             polled->started_ms < started_ms) {
             started_ms = polled->started_ms;

@@ -98,7 +98,6 @@ static void begin_instance(struct polled_node *polled,
         .previous = reply->previous_instance,
         .last = reply->last_instance,
         .intact_ms = find_intact_ms(polled, reply),
-        .has_started_ms = reply->log_end != 0,
         .started_ms =
             clock_mono_ms() - (int64_t)(reply->serving_ms & INT64_MAX),
     };

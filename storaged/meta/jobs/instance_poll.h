@@ -30,8 +30,7 @@ struct polled_instance {
     /* `current` has all blocks that `last` had stored at this clock_mono_ms();
      * 0: no such time is known */
     int64_t intact_ms;
-    bool has_started_ms; /* false for a node of an older release */
-    int64_t started_ms;  /* when `current` began to reply */
+    int64_t started_ms; /* when `current` began to reply */
 };
 
 /* `rpc` is borrowed. Errors: -ENOMEM */

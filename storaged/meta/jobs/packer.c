@@ -49,7 +49,7 @@ int packer_upgrade(const struct extent_mover *mover)
     bool has_steps = false;
     int rc;
 
-    step.feature_level = FEATURE_LEVEL_WHOLE_FILES;
+    step.feature_level = FEATURE_LEVEL_FLOOR;
     while ((rc = is_upgrading(mover->shard, &has_steps)) == 0 && has_steps) {
         rc = mover->is_stopping(mover->context)
                  ? -ECANCELED
@@ -58,7 +58,7 @@ int packer_upgrade(const struct extent_mover *mover)
             break;
         }
     }
-    return rc == -EOPNOTSUPP ? 0 : rc;
+    return rc;
 }
 
 /* ---------------------------------------------------------------- selection */
@@ -307,7 +307,7 @@ static int pack_all(const struct packer_scan *scan, bool is_old)
         }
     }
     free(window.items);
-    return rc == -EOPNOTSUPP ? 0 : rc;
+    return rc;
 }
 
 int packer_run(const struct packer_scan *scan)

@@ -38,12 +38,11 @@ struct packer_scan {
     int64_t retry_ms;
 };
 
-/* Finish the upgrade of older formats (storaged/meta/db/meta_inline.h). Does
- * nothing below FEATURE_LEVEL_WHOLE_FILES.
+/* Finish the upgrade of older formats (storaged/meta/db/meta_inline.h).
  * Errors: -ECANCELED; those of shard_reader_take() and shard_run_op() */
 MUST_CHECK int packer_upgrade(const struct extent_mover *mover);
 
-/* Pack what is idle. Does nothing below FEATURE_LEVEL_WHOLE_FILES.
+/* Pack what is idle.
  * Errors: those of packer_upgrade(); -ESTALE another leader was faster */
 MUST_CHECK int packer_run(const struct packer_scan *scan);
 

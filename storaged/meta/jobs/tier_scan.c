@@ -9,7 +9,6 @@
 #include "cluster/map/cluster_classes.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/object/policy.h"
 #include "common/sorted.h"
 #include "common/thread/backoff.h"
@@ -341,7 +340,6 @@ int tier_scan_step(struct tier_scan *scan,
     struct search search = {
         .scan = scan, .plan = plan, .map = map, .now_ns = now_ns
     };
-    bool has_narrow = shard_feature_level(mover->shard) >= FEATURE_LEVEL_NARROW;
     const struct object_id from = scan->after;
     int64_t begin_ns = clock_mono_ns();
     int rc;
@@ -349,7 +347,7 @@ int tier_scan_step(struct tier_scan *scan,
     if (clock_mono_ms() < scan->due_ms) {
         return -EALREADY;
     }
-    if (scan->tier_index >= map->n_hot_tiers + has_narrow) {
+    if (scan->tier_index > map->n_hot_tiers) {
         end_pass(scan, map);
         return -EALREADY;
     }

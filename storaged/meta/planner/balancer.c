@@ -12,20 +12,14 @@
 #include <sys/param.h>
 
 #include "cluster/calls/routes.h"
-#include "cluster/map/cluster_settings.h"
 #include "cluster/map/cluster_slots.h"
 #include "cluster/usage/slot_count.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "storaged/membership/slot_change.h"
 #include "storaged/meta/planner/planner_internal.h"
 
 #define CALL_MS  1000
 #define COUNT_MS 5000
-
-/* Samples for which a mount of an older release is expected back. It may be cut
- * off, or its host may be restarting. */
-#define LEGACY_SAMPLES 1440
 
 /* Samples after which an overload is not that of a daily job. */
 #define LASTING_SAMPLES 1440
@@ -42,8 +36,7 @@
 
 static bool is_enabled(const struct cluster_map *map)
 {
-    return map->feature_level >= FEATURE_LEVEL_BALANCER && map->n_shards > 1 &&
-           !map->manual_shards && !map->has_manual_slots &&
+    return map->n_shards > 1 && !map->manual_shards && !map->has_manual_slots &&
            cluster_slots_count_pending(map) == 0;
 }
 
@@ -139,76 +132,6 @@ static void sample(struct planner *planner,
     }
 }
 
-/* ------------------------------------------------------------ older mounts */
-
-/* planner_edit */
-static int edit_manual(struct planner *planner,
-                       Gabion__ClusterMap *map,
-                       const void *context,
-                       struct errmsg *msg)
-{
-    (void)planner;
-    (void)context;
-    (void)msg;
-    if (!cluster_setting_change(map, GABION__SETTING__SETTING_MANUAL_SHARDS,
-                                1)) {
-        return -EALREADY;
-    }
-    map->version++;
-    return 0;
-}
-
-/* A mount of release 0.1 that misses a move fails until it is mounted again.
- * The setting protects it through elections and restarts too. */
-static void stop_for_release_01(struct planner *planner,
-                                const struct cluster_map *map)
-{
-    struct errmsg reason = { "" };
-    struct errmsg msg = { "" };
-
-    if (legacy_mounts_check(planner, map, &reason) == -EBUSY &&
-        planner_change(planner, edit_manual, NULL, &msg) == 0) {
-        log_warn("turned on manual_shards reason=\"%s\"", reason.text);
-    }
-}
-
-/* Older mounts are often unmounted while the nodes are upgraded, and one of
- * release 0.1 cannot start during a move. A map without the ids of replicas
- * comes from cluster.conf, and does not show the level. */
-static void expect_legacy_mounts(struct planner *planner, int64_t sample_ms)
-{
-    struct cluster_map *map = shard_job_map(&planner->job);
-
-    if (map->feature_level < FEATURE_LEVEL_BALANCER &&
-        cluster_shard_has_ids(&map->shards[0])) {
-        planner->balancer.legacy_until_ms =
-            clock_mono_ms() + LEGACY_SAMPLES * sample_ms;
-    }
-    cluster_map_unref(map);
-}
-
-/* Commands have sessions too, so only the programs of two samples in a row are
- * remembered. */
-static bool may_have_legacy_mount(struct planner *planner,
-                                  const struct cluster_map *map,
-                                  int64_t sample_ms)
-{
-    struct balancer *balancer = &planner->balancer;
-    struct errmsg msg = { "" };
-    int rc = legacy_mounts_check_automatic(planner, map, &msg);
-    int64_t now_ms = clock_mono_ms();
-
-    balancer->n_legacy = rc == -EBUSY ? balancer->n_legacy + 1 : 0;
-    if (balancer->n_legacy == 2) {
-        log_info("slots do not move automatically reason=\"%s\"", msg.text);
-    }
-    if (balancer->n_legacy >= 2) {
-        balancer->legacy_until_ms = now_ms + LEGACY_SAMPLES * sample_ms;
-        stop_for_release_01(planner, map);
-    }
-    return rc != 0 || now_ms < balancer->legacy_until_ms;
-}
-
 /* ---------------------------------------------------------------- planning */
 
 /* Whether all replicas of the shard reply, and have room for so many inodes. */
@@ -237,42 +160,26 @@ static bool is_fit(struct planner *planner,
     return is;
 }
 
-/* Exclude a shard that is not fit for the slots that `target` gives it. Returns
- * false if there is none. Shards may share disks, so each needs room for all.
+/* Exclude the shard to which `target` gives slots, if it is not fit for them.
  */
 static bool exclude_unfit(struct planner *planner,
                           const struct cluster_map *map,
-                          uint32_t source,
                           const uint8_t *target)
 {
     struct slot_relief *relief = &planner->balancer.relief;
-    bool gains[SHARDS_MAX] = { false };
-    uint64_t n_of_source = 0;
-    uint64_t n_of_receiver = 0;
+    uint64_t n_inodes = 0;
+    uint32_t receiver = 0;
 
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
-        uint32_t from = map->slot_shard[slot];
-
-        if (target[slot] == from) {
-            continue;
-        }
-        /* Otherwise plan() might never end. */
-        assert(target[slot] != source && !relief->is_excluded[target[slot]]);
-        gains[target[slot]] = true;
-        if (from == source) {
-            n_of_source += relief->slots[slot].n_inodes;
-        } else {
-            n_of_receiver = relief->shards[from].n_inodes;
+        if (target[slot] != map->slot_shard[slot]) {
+            receiver = target[slot];
+            n_inodes += relief->slots[slot].n_inodes;
         }
     }
-    for (uint32_t i = 0; i < map->n_shards; i++) {
-        if (gains[i] &&
-            !is_fit(planner, map, i, n_of_source + n_of_receiver + 1)) {
-            relief->is_excluded[i] = true;
-            return true;
-        }
-    }
-    return false;
+    assert(!relief->is_excluded[receiver]); /* or plan() might never end */
+    relief->is_excluded[receiver] =
+        !is_fit(planner, map, receiver, n_inodes + 1);
+    return relief->is_excluded[receiver];
 }
 
 static void copy_shards(const struct cluster_map *map, uint8_t *ret_shards)
@@ -311,7 +218,7 @@ static int plan(struct planner *planner,
         if (!slot_relief_plan(relief, source, ret_target)) {
             return -EDOM;
         }
-    } while (exclude_unfit(planner, map, source, ret_target));
+    } while (exclude_unfit(planner, map, ret_target));
     return 0;
 }
 
@@ -336,8 +243,7 @@ static int edit_target(struct planner *planner,
                : -EAGAIN;
 }
 
-/* Errors: -EBUSY a mount of release 0.1 has come; -EAGAIN the map has changed;
- * those of plan() and planner_change() */
+/* Errors: -EAGAIN the map has changed; those of plan() and planner_change() */
 static int relieve(struct planner *planner,
                    const struct cluster_map *map,
                    uint32_t source)
@@ -351,20 +257,7 @@ static int relieve(struct planner *planner,
     proposal.request.slot_shard =
         (ProtobufCBinaryData){ sizeof target, target };
     proposal.request.automatic = true;
-    if (rc == 0) {
-        rc = legacy_mounts_check(planner, map, &msg);
-    }
-    if (rc == 0) {
-        rc = planner_change(planner, edit_target, &proposal, &msg);
-    }
-    /* A mount that has come in between gets no map while slots are to move. */
-    if (rc == 0 && legacy_mounts_check(planner, map, &msg) != 0) {
-        proposal.version++;
-        copy_shards(map, target);
-        rc = planner_change(planner, edit_target, &proposal, &msg) == 0 ? -EBUSY
-                                                                        : 0;
-    }
-    return rc;
+    return rc != 0 ? rc : planner_change(planner, edit_target, &proposal, &msg);
 }
 
 static void relieve_worst(struct planner *planner,
@@ -410,11 +303,9 @@ static void relieve_worst(struct planner *planner,
 static int64_t rest(void *state)
 {
     struct planner *planner = state;
-    int64_t sample_ms = slot_relief_limits().sample_ms;
 
     planner->balancer.sampled_ms = 0;
-    expect_legacy_mounts(planner, sample_ms);
-    return sample_ms;
+    return slot_relief_limits().sample_ms;
 }
 
 /* worker_step */
@@ -426,13 +317,11 @@ static int64_t balance(void *state)
 
     if (is_enabled(map)) {
         sample(planner, map, &limits);
-        if (!shard_job_should_abort(planner) &&
-            !may_have_legacy_mount(planner, map, limits.sample_ms)) {
+        if (!shard_job_should_abort(planner)) {
             relieve_worst(planner, map, &limits);
         }
     } else {
         planner->balancer.sampled_ms = 0;
-        expect_legacy_mounts(planner, limits.sample_ms);
     }
     cluster_map_unref(map);
     return limits.sample_ms;

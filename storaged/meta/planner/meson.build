@@ -4,7 +4,6 @@ storaged_sources += files(
   'block_census.c',
   'census.c',
   'class_change.c',
-  'legacy_mounts.c',
   'planner.c',
   'planner_admin.c',
   'planner_clients.c',

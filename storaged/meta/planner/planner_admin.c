@@ -52,19 +52,6 @@ static int edit_request(struct planner *planner,
     return rc == 0 ? check_caller(map, context, msg) : rc;
 }
 
-/* Errors: those of legacy_mounts_check() and planner_read_map() */
-static int check_mounts(struct planner *planner, struct errmsg *msg)
-{
-    struct cluster_map *map;
-    int rc = planner_read_map(planner, &map);
-
-    if (rc == 0) {
-        rc = legacy_mounts_check(planner, map, msg);
-        cluster_map_unref(map);
-    }
-    return rc;
-}
-
 static void log_change(const Gabion__AdministerRequest *request)
 {
     if (request->body_case == GABION__ADMINISTER_REQUEST__BODY_SETTING) {
@@ -104,13 +91,8 @@ void planner_admin_serve(struct planner *planner, struct rpc_request *rpc)
     const Gabion__AdministerRequest *request =
         (const Gabion__AdministerRequest *)rpc_request_message(rpc);
     struct errmsg msg = { "" };
-    int rc = request->body_case == GABION__ADMINISTER_REQUEST__BODY_SHARDS
-                 ? check_mounts(planner, &msg)
-                 : 0;
+    int rc = planner_change(planner, edit_request, rpc, &msg);
 
-    if (rc == 0) {
-        rc = planner_change(planner, edit_request, rpc, &msg);
-    }
     if (rc == 0) {
         log_change(request);
     }

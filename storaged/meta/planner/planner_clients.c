@@ -10,7 +10,6 @@
 
 #include "cluster/map/cluster_reuse.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "storaged/membership/client_numbers.h"
 #include "storaged/meta/planner/block_census.h"
 #include "storaged/meta/planner/planner_internal.h"
@@ -183,7 +182,7 @@ int planner_clients_free(struct planner *planner, struct errmsg *msg)
     struct cluster_map *map = NULL;
     int rc = planner_read_map(planner, &map);
 
-    if (rc == 0 && map->feature_level >= FEATURE_LEVEL_CENSUS) {
+    if (rc == 0) {
         rc = advance(planner, map, msg);
     }
     cluster_map_unref(map);
@@ -203,8 +202,7 @@ void planner_clients_maintain(struct planner *planner,
     for (size_t i = 0; i < map->n_clients; i++) {
         n_removed += map->clients[i].is_removed;
     }
-    if (map->feature_level >= FEATURE_LEVEL_CENSUS &&
-        now_ms >= clients->retry_ms &&
+    if (now_ms >= clients->retry_ms &&
         (clients->n_passes_left > 0 || n_removed >= n_due)) {
         (void)planner_clients_free(planner, &msg); /* tried again */
     }

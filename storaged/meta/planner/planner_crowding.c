@@ -9,7 +9,6 @@
 #include "cluster/calls/routes.h"
 #include "cluster/map/cluster_space.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/planner/planner_internal.h"
@@ -148,8 +147,7 @@ void planner_crowding_watch(struct planner *planner,
     struct cluster_space sample = { nodes, 0 };
     uint64_t refuge = 0;
 
-    if (map->feature_level < FEATURE_LEVEL_NARROW ||
-        clock_mono_ms() < crowding->queried_ms + choose_pause_ms(map)) {
+    if (clock_mono_ms() < crowding->queried_ms + choose_pause_ms(map)) {
         return;
     }
     for (size_t i = 0; i < map->n_nodes && sample.n < SAMPLE_MAX; i++) {

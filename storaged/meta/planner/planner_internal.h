@@ -56,8 +56,6 @@ struct balancer {
         unsigned n_lasting; /* likewise, but not reset by an attempt to move */
         int64_t retry_ms;   /* no relief is planned before */
     } shards[SHARDS_MAX];
-    unsigned n_legacy;       /* samples in a row with a mount up to 0.4.0 */
-    int64_t legacy_until_ms; /* such a mount may return until then */
 };
 
 /* A second job on the planner's state. */
@@ -82,7 +80,6 @@ struct planner {
     /* map version that needs no further placement changes */
     uint64_t placed_version;
     struct leader_search polled; /* in the destination of a move */
-    uint64_t moved_version; /* of the map in which it last finished a move */
     struct log_limit slot_warnings;
     struct planner_recovery recovery;
     struct planner_clients clients;
@@ -181,18 +178,6 @@ void planner_clients_maintain(struct planner *planner,
  * next call; INT64_MAX if no slot is to move. */
 int64_t planner_slots_advance(struct planner *planner,
                               const struct cluster_map *map);
-
-/* Check that all mounts can follow slots to other shards. Errors, described in
- * `msg`: -EBUSY one cannot; -EAGAIN that is not known yet */
-int legacy_mounts_check(struct planner *planner,
-                        const struct cluster_map *map,
-                        struct errmsg *msg);
-
-/* The same for a move that nobody has asked for. A mount up to release 0.4.0
- * that is cut off during a move can leave a new file's data in a conflict. */
-int legacy_mounts_check_automatic(struct planner *planner,
-                                  const struct cluster_map *map,
-                                  struct errmsg *msg);
 
 /* Record in the map which nodes have little room for metadata. */
 void planner_crowding_watch(struct planner *planner,

@@ -44,23 +44,13 @@ static int edit_finish(struct planner *planner,
     return slot_change_finish_move(map, move->number);
 }
 
-/* A mount of release 0.1 may have opened its session just before the map
- * got the target, so the mounts are checked again. Shard 0 opens no such
- * session from then on (apply_slot_check.c), so a move that directly follows
- * another needs no check. */
-static int64_t begin_move(struct planner *planner,
-                          const struct cluster_map *map)
+static int64_t begin_move(struct planner *planner)
 {
     struct errmsg msg = { "" };
     uint64_t n_dropped;
-    int rc = map->version == planner->moved_version
-                 ? 0
-                 : legacy_mounts_check(planner, map, &msg);
+    int rc = planner_change(planner, edit_begin, NULL, &msg);
 
-    if (rc == 0) {
-        rc = planner_change(planner, edit_begin, NULL, &msg);
-    }
-    if (rc != 0 && rc != -EAGAIN &&
+    if (rc != 0 &&
         log_limit_allow(&planner->slot_warnings, WARN_MS, &n_dropped)) {
         log_warn("cannot begin to move slots, will retry error=\"%s\"",
                  msg.text[0] != '\0' ? msg.text : err_text(rc));
@@ -99,7 +89,6 @@ static void finish_move(struct planner *planner, const struct cluster_map *map)
         log_info("slots moved move=%" PRIu64 " from=%" PRIu32 " to=%" PRIu32,
                  move->number, move->from, move->to);
         planner->polled = (struct leader_search){ 0 };
-        planner->moved_version = map->version + 1;
     }
 }
 
@@ -110,6 +99,6 @@ int64_t planner_slots_advance(struct planner *planner,
         finish_move(planner, map);
         return POLL_MS;
     }
-    return cluster_slots_count_pending(map) > 0 ? begin_move(planner, map)
+    return cluster_slots_count_pending(map) > 0 ? begin_move(planner)
                                                 : INT64_MAX;
 }

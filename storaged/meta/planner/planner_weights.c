@@ -7,7 +7,6 @@
 #include <inttypes.h>
 
 #include "cluster/map/cluster_space.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "storaged/membership/map_classes.h"
 #include "storaged/membership/map_edit.h"
@@ -25,11 +24,9 @@ static bool is_pending(const struct cluster_node *node)
            node->incarnation != 0 && !node->is_dead && !node->is_draining;
 }
 
-static bool lacks_class(const struct cluster_map *map,
-                        const struct cluster_node *node)
+static bool lacks_class(const struct cluster_node *node)
 {
-    return map->feature_level >= FEATURE_LEVEL_CLASSES &&
-           node->class_source == GABION__CLASS_SOURCE__CLASS_PENDING &&
+    return node->class_source == GABION__CLASS_SOURCE__CLASS_PENDING &&
            node->incarnation != 0 && !node->is_dead && !node->is_draining;
 }
 
@@ -43,8 +40,7 @@ static void change_classes(struct planner *planner, struct weighing *weighing)
             cluster_map_node(weighing->map, disk->node);
         struct errmsg msg = { "" };
 
-        if (!lacks_class(weighing->map, node) ||
-            node->disk_class == DISK_CLASS_ANY ||
+        if (!lacks_class(node) || node->disk_class == DISK_CLASS_ANY ||
             disk->detected_class == DISK_CLASS_ANY ||
             disk->detected_class == node->disk_class) {
             continue;
@@ -71,8 +67,7 @@ static bool take_classes(const struct weighing *weighing,
         const struct node_space *disk = &weighing->space.nodes[i];
 
         if (disk->detected_class != DISK_CLASS_ANY &&
-            lacks_class(weighing->map,
-                        cluster_map_node(weighing->map, disk->node))) {
+            lacks_class(cluster_map_node(weighing->map, disk->node))) {
             Gabion__Node *node = map_edit_find_node(map, disk->node);
 
             node->disk_class = disk->detected_class;
@@ -131,9 +126,8 @@ void planner_weights_measure(struct planner *planner,
     bool is_due = false;
 
     for (size_t i = 0; i < map->n_nodes && !is_due; i++) {
-        is_due =
-            (is_pending(&map->nodes[i]) || lacks_class(map, &map->nodes[i])) &&
-            planner_nodes_is_up(planner, map->nodes[i].id);
+        is_due = (is_pending(&map->nodes[i]) || lacks_class(&map->nodes[i])) &&
+                 planner_nodes_is_up(planner, map->nodes[i].id);
     }
     if (is_due && cluster_space_query(planner->job.host->rpc, map,
                                       &weighing.space) == 0) {

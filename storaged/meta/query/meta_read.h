@@ -111,7 +111,7 @@ MUST_CHECK int meta_read_history(struct meta_reader *reader,
                                  const Gabion__ReadHistoryRequest *request,
                                  Gabion__ReadHistoryReply **ret_reply);
 
-/* The summary (history_report.h) is all 0 below FEATURE_LEVEL_HISTORY. */
+/* See history_report.h. */
 MUST_CHECK int meta_read_history_summary(struct meta_reader *reader,
                                          struct history_summary *ret_summary);
 
@@ -121,3 +121,8 @@ MUST_CHECK int meta_read_history_summary(struct meta_reader *reader,
 MUST_CHECK int meta_read_policies(struct meta_reader *reader,
                                   uint32_t ret_policies[META_POLICIES_MAX],
                                   size_t *ret_n);
+
+/* Whether the database was below FEATURE_LEVEL_FLOOR when the reader was
+ * opened. Such a reader serves only the map and what `gabion extract` reads,
+ * and must be closed when the database migrates. */
+bool meta_reader_is_old(const struct meta_reader *reader);

@@ -71,7 +71,7 @@ int meta_read_reserved(
     size_t *ret_n)
 {
     sqlite3_stmt *rows = NULL;
-    uint32_t level = FEATURE_LEVEL_BASE;
+    uint32_t level = 0;
     int rc = meta_migrate_read_level(&reader->sql, &level);
 
     *ret_n = 0;

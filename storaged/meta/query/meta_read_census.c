@@ -7,7 +7,6 @@
 #include "cluster/map/realm_set.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/session_number.h"
-#include "common/feature.h"
 #include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_inode.h"
@@ -195,9 +194,7 @@ int meta_read_census(struct meta_reader *reader,
         return -ENOMEM;
     }
     gabion__census_reply__init(reply);
-    rc = meta_db_feature_level(reader->db) >= FEATURE_LEVEL_CENSUS
-             ? step(reader, request, reply)
-             : -EAGAIN;
+    rc = step(reader, request, reply);
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 

@@ -12,14 +12,9 @@ static int read_pair(struct meta_reader *reader,
                      uint64_t *ret_first,
                      uint64_t *ret_second)
 {
-    sqlite3_stmt *row;
-    int rc = meta_reader_prepare_whole(reader);
+    sqlite3_stmt *row = meta_reader_statement(reader, which, values, n);
+    int rc = meta_sql_row(row);
 
-    if (rc != 0) {
-        return rc == -EOPNOTSUPP ? -ENOENT : rc;
-    }
-    row = meta_reader_statement(reader, which, values, n);
-    rc = meta_sql_row(row);
     if (rc == 0) {
         *ret_first = meta_sql_u64(row, 0);
         *ret_second = meta_sql_u64(row, 1);

@@ -111,7 +111,7 @@ static long find_object(const Gabion__FindExtentsRequest *request,
     return -1;
 }
 
-/* The columns of READ_ALL_EXTENTS, then the epochs and the position. */
+/* The epoch of its death and its position follow. */
 #define DATED_EXTENTS \
     "SELECT ino, offset, length, session, serial, object_offset, born, "
 
@@ -121,21 +121,12 @@ enum {
     COLUMN_ID
 };
 
-/* Errors: -ENOENT the database has no such extents */
 static int scan_extents(struct meta_reader *reader,
                         const Gabion__FindExtentsRequest *request,
                         sqlite3_stmt **ret_rows)
 {
     const int64_t after[] = { (int64_t)request->ino, (int64_t)request->offset };
-    int rc = meta_reader_prepare_holds(reader);
 
-    if (rc == -EOPNOTSUPP) {
-        *ret_rows = meta_reader_statement(reader, READ_ALL_EXTENTS, after, 2);
-        return request->in_history ? -ENOENT : 0;
-    }
-    if (rc != 0) {
-        return rc;
-    }
     if (request->in_history) {
         return meta_sql_query(
             &reader->sql,
@@ -192,9 +183,7 @@ static int take_extent(struct meta_reader *reader,
     extent->length = meta_sql_u64(row, 2);
     extent->object = (uint32_t)place;
     extent->object_offset = meta_sql_u64(row, 5);
-    return sqlite3_column_count(row) > COLUMN_BORN
-               ? add_snapshots(reader, row, extent)
-               : 0;
+    return add_snapshots(reader, row, extent);
 }
 
 int meta_read_find_extents(struct meta_reader *reader,

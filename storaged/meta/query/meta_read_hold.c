@@ -8,15 +8,10 @@
 
 int meta_read_holds(struct meta_reader *reader, struct meta_holds *ret_holds)
 {
-    sqlite3_stmt *row;
-    int rc = meta_reader_prepare_holds(reader);
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_HOLDS, NULL, 0);
+    int rc = meta_sql_row(row);
 
     *ret_holds = (struct meta_holds){ 0 };
-    if (rc != 0) {
-        return rc == -EOPNOTSUPP ? 0 : rc;
-    }
-    row = meta_reader_statement(reader, READ_HOLDS, NULL, 0);
-    rc = meta_sql_row(row);
     if (rc == 0) {
         ret_holds->stamp = meta_sql_u64(row, 0);
         ret_holds->left_ms_min = sqlite3_column_int64(row, 1);
@@ -33,7 +28,7 @@ int meta_read_any_covered(struct meta_reader *reader,
                           size_t n,
                           bool *ret_any)
 {
-    int rc = meta_reader_prepare_holds(reader);
+    int rc = 0;
 
     *ret_any = false;
     for (size_t i = 0; rc == 0 && i < n && !*ret_any; i++) {
@@ -57,14 +52,14 @@ int meta_read_is_parked(struct meta_reader *reader,
                         const struct object_id *id,
                         bool *ret_is_parked)
 {
-    int rc = is_fast(id) ? meta_reader_prepare_holds(reader) : -ENOENT;
+    int rc =
+        is_fast(id)
+            ? meta_reader_integer(reader, READ_IS_KEPT,
+                                  SQL_VALUES(id->session, id->serial), NULL)
+            : -ENOENT;
 
-    if (rc == 0) {
-        rc = meta_reader_integer(reader, READ_IS_KEPT,
-                                 SQL_VALUES(id->session, id->serial), NULL);
-    }
     *ret_is_parked = rc == 0;
-    return rc == -ENOENT || rc == -EOPNOTSUPP ? 0 : rc;
+    return rc == -ENOENT ? 0 : rc;
 }
 
 int meta_read_parked(struct meta_reader *reader,
@@ -75,13 +70,10 @@ int meta_read_parked(struct meta_reader *reader,
     const int64_t values[] = { (int64_t)cursor->after.session,
                                (int64_t)cursor->after.serial, META_PARKED_MAX };
     sqlite3_stmt *row;
-    int rc = meta_reader_prepare_holds(reader);
+    int rc;
 
     *ret_n = 0;
     cursor->is_done = true;
-    if (rc != 0) {
-        return rc == -EOPNOTSUPP ? 0 : rc;
-    }
     row = meta_reader_statement(reader, READ_KEPT_AFTER, values, 3);
     while ((rc = meta_sql_row(row)) == 0) {
         uint64_t died = meta_sql_u64(row, 2);

@@ -1,5 +1,5 @@
-/* Reads the holds of backups (meta_hold.h). Below FEATURE_LEVEL_HOLDS there are
- * none. All functions can fail with the errors of SQLite. */
+/* Reads the holds of backups (meta_hold.h). All functions can fail with the
+ * errors of SQLite. */
 #pragma once
 
 #include <stddef.h>

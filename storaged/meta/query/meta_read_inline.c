@@ -32,12 +32,9 @@ int meta_read_inline_items(struct meta_reader *reader,
                            size_t *ret_n)
 {
     sqlite3_stmt *rows;
-    int rc = meta_reader_prepare_whole(reader);
+    int rc = 0;
 
     *ret_n = 0;
-    if (rc != 0) {
-        return rc;
-    }
     rows = meta_reader_statement(reader, READ_INLINE_QUEUE,
                                  SQL_VALUES(ino, offset, limit));
     SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
@@ -55,13 +52,10 @@ int meta_read_inline_of_file(struct meta_reader *reader,
 {
     int64_t to = (int64_t)MIN(end, INT64_MAX);
     sqlite3_stmt *rows;
-    int rc = meta_reader_prepare_whole(reader);
+    int rc = 0;
 
     *ret_items = NULL;
     *ret_n = 0;
-    if (rc != 0) {
-        return rc;
-    }
     rows = meta_reader_statement(
         reader, READ_INLINE_OF_FILE,
         SQL_VALUES(ino, to - IN_ROW_SPAN, to, META_INLINE_IN_ROW_MAX));
@@ -87,14 +81,10 @@ int meta_read_inline_bytes(struct meta_reader *reader,
                            uint64_t offset,
                            ProtobufCBinaryData *ret_bytes)
 {
-    sqlite3_stmt *row;
-    int rc = meta_reader_prepare_whole(reader);
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, READ_INLINE, SQL_VALUES(ino, offset));
+    int rc = meta_sql_row(row);
 
-    if (rc != 0) {
-        return rc;
-    }
-    row = meta_reader_statement(reader, READ_INLINE, SQL_VALUES(ino, offset));
-    rc = meta_sql_row(row);
     if (rc == 0) {
         rc = meta_reader_copy_bytes(ret_bytes, row, 0);
         (void)sqlite3_reset(row);
@@ -109,21 +99,19 @@ int meta_read_old_inline_items(struct meta_reader *reader,
                                size_t *ret_n)
 {
     sqlite3_stmt *rows = NULL;
-    int rc = meta_reader_prepare_holds(reader);
+    int rc;
 
     *ret_n = 0;
-    if (rc == 0) {
-        rc = meta_sql_query(
-            &reader->sql,
-            "SELECT ino, offset, length, serial, object_offset, 0, coalesce("
-            "(SELECT policy FROM old_inode WHERE ino = e.ino AND died >= e.died"
-            " ORDER BY died), (SELECT policy FROM inode WHERE ino = e.ino)),"
-            " 0, 0, died FROM old_extent e INDEXED BY old_extent_inline"
-            " WHERE session = 0 AND length > 64" /* META_INLINE_IN_ROW_MAX */
-            " AND (ino, died, offset) > (?1, ?2, ?3) ORDER BY ino, died, "
-            "offset",
-            SQL_VALUES(after->ino, after->died, after->offset), &rows);
-    }
+    rc = meta_sql_query(
+        &reader->sql,
+        "SELECT ino, offset, length, serial, object_offset, 0, coalesce("
+        "(SELECT policy FROM old_inode WHERE ino = e.ino AND died >= e.died"
+        " ORDER BY died), (SELECT policy FROM inode WHERE ino = e.ino)),"
+        " 0, 0, died FROM old_extent e INDEXED BY old_extent_inline"
+        " WHERE session = 0 AND length > 64" /* META_INLINE_IN_ROW_MAX */
+        " AND (ino, died, offset) > (?1, ?2, ?3) ORDER BY ino, died, "
+        "offset",
+        SQL_VALUES(after->ino, after->died, after->offset), &rows);
     SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
         ret_items[*ret_n] = to_item(rows);
         ret_items[(*ret_n)++].died = meta_sql_u64(rows, 9);
@@ -155,11 +143,8 @@ int meta_read_old_inline_bytes(struct meta_reader *reader,
 int meta_read_inline_is_upgrading(struct meta_reader *reader,
                                   bool *ret_is_upgrading)
 {
-    int rc = meta_reader_prepare_whole(reader);
+    int rc = meta_reader_integer(reader, READ_INLINE_UPGRADE, NULL, 0, NULL);
 
-    if (rc == 0) {
-        rc = meta_reader_integer(reader, READ_INLINE_UPGRADE, NULL, 0, NULL);
-    }
     *ret_is_upgrading = rc == 0;
     return rc == -ENOENT ? 0 : rc;
 }

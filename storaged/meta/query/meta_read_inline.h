@@ -1,7 +1,6 @@
 /* Reads of the table inline_data (storaged/meta/db/meta_inline.h).
  *
- * Errors of all functions: -EOPNOTSUPP the feature level has no such table;
- * -EIO, -EBADMSG the database failed; -ENOMEM. */
+ * Errors of all functions: -EIO, -EBADMSG the database failed; -ENOMEM. */
 #pragma once
 
 #include <stddef.h>

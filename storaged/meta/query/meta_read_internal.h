@@ -41,14 +41,12 @@ enum reader_statement {
     READ_EXPIRED,
     READ_GARBAGE,
     READ_OBJECTS,
-    READ_ALL_EXTENTS,
     READ_ALL_NAMES,
     READ_DIRECTORIES,
     READ_REPAIRS,
     READ_MARKED_SINCE,
     READ_LAYOUT,
     READ_SPARSE,
-    READ_ON_OBJECT,
     READ_PIECES,
     READ_REWRITE_QUEUE,
     READ_NEXT_OBJECT,
@@ -68,9 +66,7 @@ enum reader_statement {
     READ_TXNS,
     READ_INTENTS,
     READ_SLOTS,
-    READ_BASE_STATEMENTS,
-    /* Prepared by meta_reader_prepare_whole(). */
-    READ_INFO = READ_BASE_STATEMENTS,
+    READ_INFO,
     READ_BY_NAME,
     READ_NEXT_EXTRA,
     READ_COSTLY_LOANS,
@@ -85,13 +81,11 @@ enum reader_statement {
     READ_INLINE_OF_FILE,
     READ_INLINE_UPGRADE,
     READ_NEXT_LIVE,
-    READ_WHOLE_STATEMENTS,
-    /* Prepared by meta_reader_prepare_holds(). */
-    READ_HOLDS = READ_WHOLE_STATEMENTS,
+    READ_HOLDS,
     READ_IS_COVERED,
     READ_IS_KEPT,
     READ_KEPT_AFTER,
-    READ_ALL_ON_OBJECT,
+    READ_ON_OBJECT,
     READ_TRASH_TOTAL,
     READ_RETENTION,
     READ_RETENTION_END,
@@ -113,7 +107,8 @@ struct meta_reader {
     uint64_t snapshot;                       /* 0: the live rows are read */
     uint64_t realms[OBJECT_REALMS_MAX / 64]; /* a bit for each that it covers */
     sqlite3_stmt *views[READ_STATEMENTS];    /* borrowed from `sql`, or NULL */
-    uint32_t views_level;                    /* that they are prepared for */
+    bool has_views;
+    bool is_old; /* see meta_reader_is_old() */
 };
 
 /* The parameter of the `views` that has the snapshot. */
@@ -153,18 +148,11 @@ static inline bool meta_reader_owns(const struct meta_reader *reader,
            meta_reader_covers(reader, ino);
 }
 
-/* Prepare the statements of FEATURE_LEVEL_WHOLE_FILES, unless that has been
- * done. Errors: -EOPNOTSUPP the level is lower; those of SQLite */
-MUST_CHECK int meta_reader_prepare_whole(struct meta_reader *reader);
-
 /* Set `*attr` to a new message with the inode's attributes for a mount.
  * Errors: -ENOMEM; those of SQLite */
 MUST_CHECK int meta_reader_attr(struct meta_reader *reader,
                                 Gabion__Attr **attr,
                                 const struct meta_inode *inode);
-
-/* Like meta_reader_prepare_whole(), for FEATURE_LEVEL_HOLDS. */
-MUST_CHECK int meta_reader_prepare_holds(struct meta_reader *reader);
 
 /* Return the statement with `values` bound to its first parameters. */
 sqlite3_stmt *meta_reader_statement(struct meta_reader *reader,

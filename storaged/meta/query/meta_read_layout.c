@@ -54,7 +54,7 @@ static int add_extent(struct meta_reader *reader,
         }
         rc = meta_read_inline_bytes(reader, reply->attr->ino, extent->offset,
                                     &extent->data);
-        return rc == -ENOENT || rc == -EOPNOTSUPP ? -EBADMSG : rc;
+        return rc == -ENOENT ? -EBADMSG : rc;
     }
     rc = meta_object_tally_find(objects, &id, &index);
     extent->object = (uint32_t)index + 1;

@@ -67,15 +67,9 @@ int meta_read_used_objects(struct meta_reader *reader,
                            struct meta_stored_object *ret_objects,
                            size_t *ret_n)
 {
-    int rc = meta_reader_prepare_holds(reader);
-
-    if (rc != 0 && rc != -EOPNOTSUPP) {
-        return rc;
-    }
-    return read_rows(select_objects(reader,
-                                    rc == 0 ? READ_USED_OBJECTS : READ_OBJECTS,
-                                    with_borrowed, after, limit),
-                     limit, ret_objects, ret_n);
+    return read_rows(
+        select_objects(reader, READ_USED_OBJECTS, with_borrowed, after, limit),
+        limit, ret_objects, ret_n);
 }
 
 int meta_read_last_object(struct meta_reader *reader,
@@ -196,13 +190,10 @@ int meta_read_costly_loans(struct meta_reader *reader,
                            struct meta_loan *ret_loans,
                            size_t *ret_n)
 {
-    int rc = meta_reader_prepare_whole(reader);
     sqlite3_stmt *rows;
+    int rc = 0;
 
     *ret_n = 0;
-    if (rc != 0) {
-        return rc == -EOPNOTSUPP ? 0 : rc;
-    }
     rows = meta_reader_statement(reader, READ_COSTLY_LOANS,
                                  SQL_VALUES(after->object.session,
                                             after->object.serial,

@@ -16,10 +16,6 @@ int meta_read_retention(struct meta_reader *reader,
     if ((inode->flags & META_INODE_HAS_RETENTION) == 0) {
         return 0;
     }
-    rc = meta_reader_prepare_holds(reader);
-    if (rc != 0) {
-        return rc;
-    }
     row = meta_reader_statement(reader, READ_RETENTION, SQL_VALUES(inode->ino));
     rc = meta_sql_row(row);
     if (rc == -ENOENT && reader->snapshot != 0) {
@@ -60,11 +56,6 @@ static int find_end(struct meta_reader *reader,
 
 int meta_read_retention_end(struct meta_reader *reader, int64_t *ret_until_ms)
 {
-    int rc = meta_reader_prepare_holds(reader);
-
     *ret_until_ms = 0;
-    if (rc != 0) {
-        return rc == -EOPNOTSUPP ? 0 : rc;
-    }
     return meta_reader_run(reader, find_end, NULL, NULL, ret_until_ms);
 }

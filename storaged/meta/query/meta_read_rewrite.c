@@ -144,16 +144,10 @@ int meta_read_on_object(struct meta_reader *reader,
 {
     const int64_t values[] = { (int64_t)id->session, (int64_t)id->serial,
                                (int64_t)limit };
-    int rc = meta_reader_prepare_holds(reader);
 
     *ret_n = 0;
-    if (rc != 0 && rc != -EOPNOTSUPP) {
-        return rc;
-    }
-    return read_pieces(
-        meta_reader_statement(
-            reader, rc == 0 ? READ_ALL_ON_OBJECT : READ_ON_OBJECT, values, 3),
-        limit, ret_pieces, ret_n);
+    return read_pieces(meta_reader_statement(reader, READ_ON_OBJECT, values, 3),
+                       limit, ret_pieces, ret_n);
 }
 
 int meta_read_pieces(struct meta_reader *reader,
@@ -180,15 +174,10 @@ int meta_read_next_live(struct meta_reader *reader,
                         const struct object_id *after,
                         struct object_id *ret_id)
 {
-    sqlite3_stmt *row;
-    int rc = meta_reader_prepare_whole(reader);
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_NEXT_LIVE, SQL_VALUES(after->session, after->serial));
+    int rc = meta_sql_row(row);
 
-    if (rc != 0) {
-        return rc;
-    }
-    row = meta_reader_statement(reader, READ_NEXT_LIVE,
-                                SQL_VALUES(after->session, after->serial));
-    rc = meta_sql_row(row);
     if (rc == 0) {
         ret_id->session = meta_sql_u64(row, 0);
         ret_id->serial = meta_sql_u64(row, 1);
@@ -213,8 +202,6 @@ int meta_read_next_live(struct meta_reader *reader,
     " AND i.allocated <= ?7 AND i.died > e.born" condition ")"
 
 static const char small_pieces[] =
-    SMALL_PIECES("extent", "0", IS_SMALL) " ORDER BY 1, 2 LIMIT ?6";
-static const char small_pieces_with_history[] =
     SMALL_PIECES("extent", "0", IS_SMALL " OR " WAS_SMALL("")) " UNION ALL "
     SMALL_PIECES("old_extent", "e.died", WAS_SMALL(" AND i.born < e.died"))
     " ORDER BY 1, 2, 13 LIMIT ?6";
@@ -232,14 +219,9 @@ int meta_read_small_pieces(struct meta_reader *reader,
                                (int64_t)after->died, (int64_t)limit,
                                META_INLINE_MAX };
     sqlite3_stmt *rows = NULL;
-    int rc = meta_reader_prepare_holds(reader);
+    int rc = meta_sql_query(&reader->sql, small_pieces, values, 7, &rows);
 
     *ret_n = 0;
-    if (rc == 0 || rc == -EOPNOTSUPP) {
-        rc = meta_sql_query(&reader->sql,
-                            rc == 0 ? small_pieces_with_history : small_pieces,
-                            values, 7, &rows);
-    }
     return rc != 0 ? rc : read_pieces(rows, limit, ret_pieces, ret_n);
 }
 
@@ -282,11 +264,8 @@ int meta_read_skip_unnoted(struct meta_reader *reader,
     if (note->why != META_REWRITE_REGIONS) {
         return 0;
     }
-    rc = meta_reader_prepare_whole(reader);
-    if (rc == 0) {
-        rc = meta_reader_integer(reader, READ_REGION,
-                                 SQL_VALUES(note->ino, number), &number);
-    }
+    rc = meta_reader_integer(reader, READ_REGION, SQL_VALUES(note->ino, number),
+                             &number);
     if (rc == 0 && *offset < number * META_REGION_SIZE) {
         *offset = number * META_REGION_SIZE;
     }

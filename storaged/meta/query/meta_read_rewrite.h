@@ -73,7 +73,7 @@ MUST_CHECK int meta_read_pieces(struct meta_reader *reader,
                                 size_t *ret_n);
 
 /* Find the first live object after `after`, which may be borrowed. Errors:
- * -ENOENT there is none; -EOPNOTSUPP the feature level has no packs */
+ * -ENOENT there is none */
 MUST_CHECK int meta_read_next_live(struct meta_reader *reader,
                                    const struct object_id *after,
                                    struct object_id *ret_id);
@@ -115,12 +115,11 @@ MUST_CHECK int meta_read_skip_unnoted(struct meta_reader *reader,
                                       const struct meta_rewrite_item *note,
                                       uint64_t *offset);
 
-/* As a tier: the objects that have a narrower code than their policy. Needs
- * FEATURE_LEVEL_NARROW. */
+/* As a tier: the objects that have a narrower code than their policy. */
 #define META_TIER_NARROW 0u
 
 /* List the live objects after `after` that have the coding and class of `tier`.
- * This and the next function need FEATURE_LEVEL_CLASSES. */
+ */
 MUST_CHECK int meta_read_of_tier(struct meta_reader *reader,
                                  uint32_t tier,
                                  const struct object_id *after,

@@ -3,11 +3,9 @@
 #include <stdlib.h>
 
 #include "common/array.h"
-#include "common/feature.h"
 #include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/query/meta_read_internal.h"
@@ -45,9 +43,6 @@ static int find_of_class(struct meta_reader *reader,
 {
     int64_t found;
 
-    if (meta_db_feature_level(reader->db) < FEATURE_LEVEL_CLASSES) {
-        return disk_class == DISK_CLASS_ANY ? 0 : -ENOENT;
-    }
     return disk_class == DISK_CLASS_ANY
                ? find_unmarked(&reader->sql, coding)
                : meta_sql_fetch(
@@ -93,17 +88,13 @@ static int count_narrow(struct meta_reader *reader,
                         Gabion__ShardStatsReply *reply)
 {
     int64_t sums[2] = { 0, 0 };
-    uint32_t level = FEATURE_LEVEL_BASE;
-    int rc = meta_migrate_read_level(&reader->sql, &level);
-
-    if (rc == 0 && level >= FEATURE_LEVEL_NARROW) {
-        rc = meta_sql_fetch(&reader->sql,
+    int rc = meta_sql_fetch(&reader->sql,
                             "SELECT count(*), sum(min(size, live)) FROM"
                             " object WHERE live > 0 AND " META_IS_NARROW
                             " AND (session, serial) NOT IN (SELECT "
                             "session, serial FROM kept)",
                             NULL, 0, sums);
-    }
+
     reply->n_narrow = (uint64_t)sums[0];
     reply->narrow_size = (uint64_t)sums[1];
     return rc;

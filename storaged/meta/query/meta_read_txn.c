@@ -38,7 +38,6 @@ static int fill_seen(struct meta_reader *reader,
         return -ENOMEM;
     }
     gabion__txn_seen__init(reply->seen);
-    reply->seen->feature_level = meta_db_feature_level(reader->db);
     rc = meta_reader_inode(reader, peek->ino, &inode);
     if (rc == -ENOENT) {
         return 0;

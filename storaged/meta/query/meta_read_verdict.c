@@ -78,13 +78,10 @@ int meta_read_loan_verdict(struct meta_reader *reader,
                            uint64_t loan,
                            uint32_t *ret_verdict)
 {
-    int rc = meta_reader_prepare_whole(reader);
+    int rc = meta_reader_integer(reader, READ_LOAN_REFUSAL,
+                                 SQL_VALUES(object_id_shard(id), loan), NULL);
     uint32_t unused;
 
-    if (rc == 0) {
-        rc = meta_reader_integer(reader, READ_LOAN_REFUSAL,
-                                 SQL_VALUES(object_id_shard(id), loan), NULL);
-    }
     if (rc != 0 && rc != -ENOENT) {
         return rc;
     }
@@ -101,11 +98,7 @@ int meta_read_loan(struct meta_reader *reader,
 {
     const int64_t key[] = { (int64_t)id->session, (int64_t)id->serial,
                             borrower };
-    int rc = meta_reader_prepare_whole(reader);
 
-    if (rc != 0) {
-        return rc == -EOPNOTSUPP ? -ENOENT : rc;
-    }
     return meta_reader_integer(reader, READ_LOAN, key, 3, NULL);
 }
 

@@ -20,8 +20,7 @@ MUST_CHECK int meta_read_verdicts(struct meta_reader *reader,
 
 /* Read the verdict on another shard's object that has been lent to this one
  * under the number `loan`: OBJECT_HEALTHY if files here refer to it, otherwise
- * OBJECT_REFUSED or OBJECT_UNKNOWN for the loan. Errors: -EOPNOTSUPP the
- * feature level is too low; -EIO, -EBADMSG */
+ * OBJECT_REFUSED or OBJECT_UNKNOWN for the loan. Errors: -EIO, -EBADMSG */
 MUST_CHECK int meta_read_loan_verdict(struct meta_reader *reader,
                                       const struct object_id *id,
                                       uint64_t loan,

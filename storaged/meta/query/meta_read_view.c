@@ -75,7 +75,7 @@
              JOIN_INODE("t.ino") JOIN_EXTRA("t.ino"), \
              "t.parent = ?1 AND t.name >= ?2") " ORDER BY 3"
 
-/* These take precedence from FEATURE_LEVEL_COHERENCE on. */
+/* These take precedence unless an old schema lacks the column. */
 static const char *const birth_texts[READ_STATEMENTS] = {
     INODE_VIEWS(INODE_COLUMNS ", 0, 0, 0," INODE(birth)),
 };
@@ -107,16 +107,12 @@ static_assert(OBJECT_SIZE_MAX == 64 << 20, "EXTENTS() has this number");
 
 static int prepare_views(struct meta_reader *reader)
 {
-    uint32_t level = reader->views_level;
-    int rc = meta_reader_prepare_holds(reader);
+    int rc = 0;
 
-    if (rc == 0 && level < FEATURE_LEVEL_COHERENCE) {
-        rc = meta_migrate_read_level(&reader->sql, &level);
-    }
-    for (size_t i = 0;
-         rc == 0 && level != reader->views_level && i < READ_STATEMENTS; i++) {
+    for (size_t i = 0; rc == 0 && !reader->has_views && i < READ_STATEMENTS;
+         i++) {
         const char *text =
-            level >= FEATURE_LEVEL_COHERENCE && birth_texts[i] != NULL
+            meta_db_has_births(reader->db) && birth_texts[i] != NULL
                 ? birth_texts[i]
                 : view_texts[i];
 
@@ -124,10 +120,8 @@ static int prepare_views(struct meta_reader *reader)
             rc = meta_sql_query(&reader->sql, text, NULL, 0, &reader->views[i]);
         }
     }
-    if (rc == 0) {
-        reader->views_level = level;
-    }
-    return rc == -EOPNOTSUPP ? -ESTALE : rc;
+    reader->has_views = rc == 0;
+    return rc;
 }
 
 /* Errors: -ESTALE the snapshot is not listed */
@@ -174,12 +168,6 @@ int meta_reader_view(struct meta_reader *reader, uint64_t snapshot)
 int meta_read_history_summary(struct meta_reader *reader,
                               struct history_summary *ret_summary)
 {
-    int rc = meta_reader_prepare_holds(reader);
-
-    *ret_summary = (struct history_summary){ 0 };
-    if (rc != 0) {
-        return rc == -EOPNOTSUPP ? 0 : rc;
-    }
     return history_report_summary(&reader->sql, ret_summary);
 }
 
@@ -214,9 +202,6 @@ int meta_read_history(struct meta_reader *reader,
         return -ENOMEM;
     }
     gabion__read_history_reply__init(reply);
-    rc = meta_reader_prepare_holds(reader);
-    if (rc == 0) {
-        rc = meta_reader_run(reader, fill_history, NULL, request, reply);
-    }
+    rc = meta_reader_run(reader, fill_history, NULL, request, reply);
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }

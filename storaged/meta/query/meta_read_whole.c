@@ -344,11 +344,8 @@ int meta_read_inspect(struct meta_reader *reader,
         return -ENOMEM;
     }
     gabion__inspect_reply__init(reply);
-    rc = meta_reader_prepare_whole(reader);
-    if (rc == 0) {
-        rc = meta_reader_run_in(reader, request->snapshot, fill_inspect,
-                                check_inspect, request, reply);
-    }
+    rc = meta_reader_run_in(reader, request->snapshot, fill_inspect,
+                            check_inspect, request, reply);
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
@@ -484,10 +481,7 @@ int meta_read_list_by_name(struct meta_reader *reader,
         return -ENOMEM;
     }
     gabion__list_by_name_reply__init(reply);
-    rc = meta_reader_prepare_whole(reader);
-    if (rc == 0) {
-        rc = meta_reader_run_in(reader, request->snapshot, fill_list,
-                                check_list, request, reply);
-    }
+    rc = meta_reader_run_in(reader, request->snapshot, fill_list, check_list,
+                            request, reply);
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }

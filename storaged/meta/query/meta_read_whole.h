@@ -1,6 +1,5 @@
 /* The reads of whole-file clients. Requests must be valid
- * (cluster/validate/validate.h). Replies and errors are as in meta_read.h.
- * Below FEATURE_LEVEL_WHOLE_FILES the reply's error is EOPNOTSUPP. */
+ * (cluster/validate/validate.h). Replies and errors are as in meta_read.h. */
 #pragma once
 
 #include "common/err.h"

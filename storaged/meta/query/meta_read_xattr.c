@@ -68,11 +68,8 @@ static int read_value(struct meta_reader *reader,
     if (rc != -EFBIG) {
         return rc == -ENOENT ? -ENODATA : rc;
     }
-    rc = meta_reader_prepare_whole(reader);
-    if (rc == 0) {
-        rc = read_row(reader, READ_XATTR_VALUE, ino, name, value);
-    }
-    return rc == -ENOENT || rc == -EFBIG || rc == -EOPNOTSUPP ? -EBADMSG : rc;
+    rc = read_row(reader, READ_XATTR_VALUE, ino, name, value);
+    return rc == -ENOENT || rc == -EFBIG ? -EBADMSG : rc;
 }
 
 static int fill_xattr(struct meta_reader *reader,

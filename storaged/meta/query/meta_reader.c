@@ -89,9 +89,6 @@ static const char *const reader_texts[READ_STATEMENTS] = {
                      " AND (session, serial) > (?1, ?2)"
                      " ORDER BY session, serial LIMIT ?3",
     [READ_OBJECTS] = OWN_OBJECTS("o.live > 0"),
-    [READ_ALL_EXTENTS] =
-        "SELECT ino, offset, length, session, serial, object_offset FROM extent"
-        " WHERE (ino, offset) > (?1, ?2) ORDER BY ino, offset",
     [READ_ALL_NAMES] = "SELECT parent, name, ino FROM dentry"
                        " WHERE (parent, name) > (?1, ?2) ORDER BY parent, name",
     [READ_DIRECTORIES] =
@@ -114,8 +111,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
                     " AND (session, serial) > (?1, ?2)"
                     " ORDER BY session, serial LIMIT ?3",
     /* Each piece is followed by its object. */
-    [READ_ON_OBJECT] = ON_OBJECT("extent", "0") " LIMIT ?3",
-    [READ_ALL_ON_OBJECT] =
+    [READ_ON_OBJECT] =
         ON_OBJECT("extent", "0") " UNION ALL " ON_OBJECT("old_extent",
                                                          "e.died") " LIMIT ?3",
     [READ_PIECES] =
@@ -234,9 +230,27 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " FROM repair o WHERE margin >= 0 OR NOT " IS_KEPT,
 };
 
+/* The tables that an old schema lacks count as empty. A damaged database can
+ * thus be read, although it may be impossible to migrate it. */
+static int prepare_old(struct meta_sql *sql)
+{
+    const char *texts[READ_STATEMENTS];
+
+    for (size_t i = 0; i < READ_STATEMENTS; i++) {
+        sqlite3_stmt *trial = NULL;
+        int code =
+            sqlite3_prepare_v2(sql->handle, reader_texts[i], -1, &trial, NULL);
+
+        texts[i] = code == SQLITE_ERROR ? "SELECT ?9 WHERE 0" : reader_texts[i];
+        (void)sqlite3_finalize(trial);
+    }
+    return meta_sql_prepare(sql, texts, READ_STATEMENTS);
+}
+
 int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
 {
     struct meta_reader *reader = calloc(1, sizeof *reader);
+    uint32_t level;
     int rc;
 
     if (reader == NULL) {
@@ -245,7 +259,13 @@ int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
     reader->db = db;
     rc = meta_db_connect(db, READER_CACHE_KIB, &reader->sql);
     if (rc == 0) {
-        rc = meta_sql_prepare(&reader->sql, reader_texts, READ_BASE_STATEMENTS);
+        rc = meta_migrate_read_level(&reader->sql, &level);
+    }
+    if (rc == 0) {
+        reader->is_old = level < FEATURE_LEVEL_FLOOR;
+        rc = reader->is_old ? prepare_old(&reader->sql)
+                            : meta_sql_prepare(&reader->sql, reader_texts,
+                                               READ_STATEMENTS);
     }
     if (rc != 0) {
         rc = meta_migrate_classify(&reader->sql, rc);
@@ -256,30 +276,9 @@ int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
     return 0;
 }
 
-/* Prepare the first `n` statements, which need the level `needed`. */
-static int prepare(struct meta_reader *reader, uint32_t needed, size_t n)
+bool meta_reader_is_old(const struct meta_reader *reader)
 {
-    uint32_t level = FEATURE_LEVEL_BASE;
-    int rc;
-
-    if (reader->sql.n_statements >= n) {
-        return 0;
-    }
-    rc = meta_migrate_read_level(&reader->sql, &level);
-    if (rc == 0 && level < needed) {
-        rc = -EOPNOTSUPP;
-    }
-    return rc != 0 ? rc : meta_sql_prepare(&reader->sql, reader_texts, n);
-}
-
-int meta_reader_prepare_whole(struct meta_reader *reader)
-{
-    return prepare(reader, FEATURE_LEVEL_WHOLE_FILES, READ_WHOLE_STATEMENTS);
-}
-
-int meta_reader_prepare_holds(struct meta_reader *reader)
-{
-    return prepare(reader, FEATURE_LEVEL_HOLDS, READ_STATEMENTS);
+    return reader->is_old;
 }
 
 void meta_reader_close(struct meta_reader *reader)
@@ -350,15 +349,10 @@ static int has_annotation(struct meta_reader *reader,
     int rc;
 
     *ret_has = false;
-    if (meta_db_feature_level(reader->db) < FEATURE_LEVEL_SHARED_OBJECTS ||
-        !meta_reader_covers(reader, ino) ||
+    if (!meta_reader_covers(reader, ino) ||
         (reader->is_running && key >= reader->plain_first &&
          key < reader->plain_end)) {
         return 0;
-    }
-    rc = meta_reader_prepare_whole(reader);
-    if (rc != 0) {
-        return rc == -EOPNOTSUPP ? 0 : rc; /* the migration is not committed */
     }
     row = meta_reader_statement(reader, READ_NEXT_EXTRA, &key, 1);
     rc = meta_sql_row(row);

@@ -4,6 +4,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "storaged/meta/query/meta_read.h"
+
 /* More than there are threads that read; beyond it readers are closed. */
 #define IDLE_MAX 32u
 
@@ -59,7 +61,7 @@ int reader_pool_take(struct reader_pool *pool, struct meta_reader **ret_reader)
 void reader_pool_release(struct reader_pool *pool, struct meta_reader *reader)
 {
     (void)pthread_mutex_lock(&pool->lock);
-    if (pool->n_idle < IDLE_MAX) {
+    if (pool->n_idle < IDLE_MAX && !meta_reader_is_old(reader)) {
         pool->idle[pool->n_idle++] = reader;
         reader = NULL;
     }

@@ -6,7 +6,6 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "cluster/validate/validate.h"
 #include "common/container.h"
-#include "common/feature.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/service/meta_service_impl.h"
@@ -44,7 +43,7 @@ static void submitted(struct shard_request *submission)
     free(pending);
 }
 
-/* Build the ops, and have them admitted. Errors: -EINVAL; -EOPNOTSUPP; those of
+/* Build the ops, and have them admitted. Errors: -EINVAL; those of
  * meta_admission_take() */
 static int prepare(const struct meta_service *service,
                    const Gabion__ChangeHistoryRequest *request,
@@ -55,9 +54,6 @@ static int prepare(const struct meta_service *service,
                        .n_op = request->n_change);
     int rc = request->n_change <= SNAPSHOT_CHANGES_MAX ? 0 : -EINVAL;
 
-    if (shard_feature_level(service->shard) < FEATURE_LEVEL_HISTORY) {
-        return -EOPNOTSUPP;
-    }
     for (size_t i = 0; rc == 0 && i < request->n_change; i++) {
         Gabion__Op *op = &pending->ops[i];
 

@@ -7,7 +7,6 @@
 #include "cluster/meta/trash_key.h"
 #include "common/clock.h"
 #include "common/container.h"
-#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 /* A request whose op is in flight. */
@@ -35,30 +34,12 @@ static void submitted(struct shard_request *submission)
     free(pending);
 }
 
-/* Errors: -EOPNOTSUPP the shard has not migrated; -EREMCHG */
-static int check(struct shard *shard)
-{
-    const struct meta_db *db;
-    struct raft_view view;
-    int rc;
-
-    db = shard_view(shard, &view) == 0 && view.is_leader ? shard_hold(shard)
-                                                         : NULL;
-    if (db == NULL) {
-        return -EREMCHG;
-    }
-    rc = meta_db_feature_level(db) >= FEATURE_LEVEL_HOLDS ? 0 : -EOPNOTSUPP;
-    shard_release(shard);
-    return rc;
-}
-
 static void submit(struct shard *shard, struct rpc_request *rpc, Gabion__Op *op)
 {
-    int rc = check(shard);
-    struct pending *pending = rc == 0 ? malloc(sizeof *pending) : NULL;
+    struct pending *pending = malloc(sizeof *pending);
 
     if (pending == NULL) {
-        reply(shard, rpc, rc != 0 ? rc : -ENOMEM);
+        reply(shard, rpc, -ENOMEM);
         return;
     }
     op->now_ns = clock_real_ns();

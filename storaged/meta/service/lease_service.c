@@ -220,7 +220,6 @@ void lease_service_notify(struct lease_service *service, uint64_t session)
 {
     if (lease_queue_has_recalls(service->source.queue, session)) {
         recall_channel_notify(&service->source, session);
-        legacy_recall_notify(&service->legacy, session);
     }
 }
 
@@ -250,12 +249,6 @@ int lease_service_await_turn(struct lease_service *service,
     (void)sessions_claim(service->sessions, holder);
     lease_service_notify(service, holder);
     return rc;
-}
-
-void lease_service_await_recall(struct lease_service *service,
-                                struct rpc_request *rpc)
-{
-    legacy_recall_serve(&service->legacy, service->timer, rpc);
 }
 
 struct lease_queue *lease_service_queue(struct lease_service *service)
@@ -288,7 +281,6 @@ void lease_service_lead(struct lease_service *service, bool leads)
         shared_leases_resign(service->source.shared_leases);
     }
     lease_queue_lead(service->source.queue, leads);
-    legacy_recall_lead(&service->legacy, leads);
     if (service->is_leading && !leads) {
         recall_channel_notify_all(&service->source);
     }
@@ -315,7 +307,6 @@ int lease_service_new(struct shard *shard,
     service->source.shard = shard_number(shard);
     service->source.shared_leases = shared_leases;
     service->tick.run = tick;
-    legacy_recall_init(&service->legacy, service->source.queue);
     (void)pthread_mutex_init(&service->lock, NULL);
     *ret_service = service;
     return 0;
@@ -332,7 +323,6 @@ void lease_service_free(struct lease_service *service)
     if (service != NULL) {
         assert(LIST_EMPTY(&service->source.held) &&
                LIST_EMPTY(&service->replies));
-        legacy_recall_close(&service->legacy);
         lease_queue_free(service->source.queue);
         (void)pthread_mutex_destroy(&service->lock);
         free(service);

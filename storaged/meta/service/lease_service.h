@@ -63,9 +63,5 @@ MUST_CHECK int lease_service_await_turn(struct lease_service *service,
 /* A lock of `holder` is wanted. As sessions_claim(). */
 bool lease_service_claim(struct lease_service *service, uint64_t holder);
 
-/* Serve and consume an AwaitRecall request of a live session. */
-void lease_service_await_recall(struct lease_service *service,
-                                struct rpc_request *rpc);
-
 /* Borrowed. */
 struct lease_queue *lease_service_queue(struct lease_service *service);

@@ -5,15 +5,13 @@
 #include <sys/queue.h>
 
 #include "storaged/meta/service/lease_service.h"
-#include "storaged/meta/service/legacy_recall.h"
 
 struct lease_service {
     struct shard *shard;         /* borrowed */
     struct sessions *sessions;   /* borrowed */
     struct txn_shard *timer;     /* borrowed */
     struct recall_source source; /* its queue is owned */
-    struct legacy_recall legacy;
-    pthread_mutex_t lock; /* guards all below; before the other locks */
+    pthread_mutex_t lock;        /* guards all below; before the other locks */
     LIST_HEAD(, held_reply) replies; /* owned */
     struct txn_timer tick;
     bool is_ticking; /* the timer has `tick` */

@@ -5,7 +5,6 @@ storaged_sources += files(
   'hold_service.c',
   'lease_flush.c',
   'lease_service.c',
-  'legacy_recall.c',
   'master_seal.c',
   'meta_admission.c',
   'meta_heartbeat.c',

@@ -381,11 +381,8 @@ uint64_t meta_admission_grant(struct meta_admission *admission,
                               uint64_t session,
                               bool is_wanted)
 {
-    bool grants = is_wanted && shard_feature_level(admission->config.shard) >=
-                                   FEATURE_LEVEL_GRANTS;
-
     return space_grants_renew(admission->grants, session,
-                              grants ? find_available(admission) : 0,
+                              is_wanted ? find_available(admission) : 0,
                               clock_mono_ms());
 }
 

@@ -87,30 +87,10 @@ static void serve_heartbeat(struct meta_service *service,
     meta_heartbeat_clear(&heartbeat);
 }
 
-/* Whether to serve the session's request. If not, it has been rejected. */
-static bool admits(struct meta_service *service,
-                   uint64_t session,
-                   struct rpc_request *rpc)
-{
-    if (!serves(service)) {
-        reply_not_leader(service, rpc);
-        return false;
-    }
-    if (sessions_touch(service->sessions, session) < 0) {
-        meta_reply_error(rpc, ESTALE, "the session has expired");
-        return false;
-    }
-    return true;
-}
-
 static void serve_recall(struct meta_service *service, struct rpc_request *rpc)
 {
-    const Gabion__AwaitRecallRequest *request =
-        (const Gabion__AwaitRecallRequest *)rpc_request_message(rpc);
-
-    if (admits(service, request->session, rpc)) {
-        lease_service_await_recall(service->lease_service, rpc);
-    }
+    (void)service;
+    rpc_reject(rpc, -ENOSYS, "no such method");
 }
 
 static void serve_renew(struct meta_service *service, struct rpc_request *rpc)
@@ -118,7 +98,11 @@ static void serve_renew(struct meta_service *service, struct rpc_request *rpc)
     const Gabion__RenewSharesRequest *request =
         (const Gabion__RenewSharesRequest *)rpc_request_message(rpc);
 
-    if (admits(service, request->session, rpc)) {
+    if (!serves(service)) {
+        reply_not_leader(service, rpc);
+    } else if (sessions_touch(service->sessions, request->session) < 0) {
+        meta_reply_error(rpc, ESTALE, "the session has expired");
+    } else {
         lease_service_renew(service->lease_service, rpc);
     }
 }
@@ -244,13 +228,7 @@ static void serve_change_snapshot(struct meta_service *service,
 
 static void serve_pause(struct meta_service *service, struct rpc_request *rpc)
 {
-    const Gabion__PauseRequest *request =
-        (const Gabion__PauseRequest *)rpc_request_message(rpc);
-
-    if (request->hold_garbage_ms > 0) {
-        garbage_hold_packs(service->garbage, request->hold_garbage_ms);
-        meta_reply_error(rpc, 0, NULL);
-    } else if (serves(service)) {
+    if (serves(service)) {
         meta_pause_serve(service->pause, service->lease_service, rpc);
     } else {
         reply_not_leader(service, rpc);

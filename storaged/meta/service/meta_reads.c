@@ -1,21 +1,17 @@
 #include "storaged/meta/service/meta_reads.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/container.h"
-#include "common/feature.h"
 #include "common/log.h"
-#include "common/object/policy.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/thread/backoff.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
-#include "proto/wire.h"
 #include "storaged/access/visibility.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_accounts.h"
@@ -117,47 +113,18 @@ static int read_xattr(struct meta_reader *reader,
     return meta_read_xattr(reader, request, ret_reply);
 }
 
-/* Adapt a layout for a mount that cannot read compressed objects. It would
- * reject them, and the file's policy, as protocol errors. */
-static void hide_compression(Gabion__GetLayoutReply *reply)
-{
-    static struct log_limit limit;
-    uint64_t dropped;
-
-    if (reply->error != 0) {
-        return;
-    }
-    reply->attr->policy &= ~POLICY_COMPRESSED;
-    for (size_t i = 0; i < reply->n_object; i++) {
-        if ((reply->object[i]->unit & OBJECT_COMPRESSED) != 0) {
-            reply->error = EOPNOTSUPP;
-        }
-    }
-    if (reply->error != 0 && log_limit_allow(&limit, 60000, &dropped)) {
-        log_warn("a mount of an older release cannot read a compressed file; "
-                 "upgrade it and remount stored_inode=%" PRIu64
-                 " more=%" PRIu64,
-                 reply->attr->ino, dropped);
-    }
-}
-
 static int read_layout(struct meta_reader *reader,
                        const Gabion__GetLayoutRequest *message,
                        Gabion__GetLayoutReply **ret_reply)
 {
     Gabion__GetLayoutRequest request = *message;
-    int rc;
 
     if (!is_ino(request.ino) || request.offset > INT64_MAX ||
         request.n_also > LAYOUTS_ALSO_MAX || request.limit == 0) {
         return -EINVAL;
     }
     request.limit = clamp(request.limit, META_LAYOUT_LIMIT);
-    rc = meta_read_layout(reader, &request, ret_reply);
-    if (rc == 0 && !request.reads_compressed) {
-        hide_compression(*ret_reply);
-    }
-    return rc;
+    return meta_read_layout(reader, &request, ret_reply);
 }
 
 static int inspect(struct meta_reader *reader,
@@ -291,47 +258,7 @@ struct pending {
     struct meta_reads *reads; /* borrowed */
     int64_t deadline_ms;      /* no retry after this time */
     int64_t pause_ms;         /* before the next try */
-    bool awaits_directory;    /* see look_up_dot() */
 };
-
-/* A mount of 0.4.0 or earlier opens a file handle with a plain GetAttr. Later
- * ones always set `awaited` or `awaits_turn`. */
-static bool may_open_handle(const struct rpc_request *rpc)
-{
-    const Gabion__GetAttrRequest *request =
-        (const void *)rpc_request_message(rpc);
-
-    return rpc_request_method(rpc) == &rpc_meta_get_attr &&
-           request->session != 0 && request->awaited == NULL &&
-           !request->awaits_turn && !request->announces_writes &&
-           request->n_also == 0 && request->snapshot == 0;
-}
-
-/* Make the lookup that such a mount omits, which recalls the lease of the
- * file's directory (L8). A later lease gives no ownership of the file, so one
- * success is enough. Until then, `*ret_reply` has the error. */
-static int look_up_dot(struct meta_reader *reader,
-                       struct pending *pending,
-                       ProtobufCMessage **ret_reply)
-{
-    const Gabion__GetAttrRequest *request =
-        (const void *)rpc_request_message(pending->rpc);
-    Gabion__LookupRequest lookup = GABION__LOOKUP_REQUEST__INIT;
-    Gabion__AttrReply *reply;
-    int rc;
-
-    lookup.session = request->session;
-    lookup.parent = request->ino;
-    lookup.name = wire_text(".");
-    rc = read_lookup(reader, &lookup, &reply);
-    if (rc == 0 && (reply->error == 0 || reply->error == ENOTDIR)) {
-        pending->awaits_directory = false;
-        gabion__attr_reply__free_unpacked(reply, NULL);
-    } else if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
-}
 
 /* A confined client sees only a part of the trash. */
 static int read_visible_trash(struct meta_reader *reader,
@@ -392,13 +319,10 @@ static int run(struct pending *pending,
     int rc = shard_reader_take(shard, &reader);
 
     if (rc == 0) {
-        if (pending->awaits_directory) {
-            rc = look_up_dot(reader, pending, ret_reply);
-        }
         if (rpc_request_method(pending->rpc) == &rpc_meta_read_trash &&
             pending->reads->view != NULL) {
             rc = read_visible_trash(reader, pending, ret_reply);
-        } else if (!pending->awaits_directory) {
+        } else {
             rc = call_handler(reader, pending->rpc, ret_reply);
         }
         *ret_conflict = meta_reader_take_conflict(reader);
@@ -417,13 +341,9 @@ static void enqueue(struct pending *pending,
     const Gabion__GetAttrRequest *request =
         (const void *)rpc_request_message(pending->rpc);
     Gabion__AttrReply *attr = (Gabion__AttrReply *)reply;
-    bool is_get_attr = rpc_request_method(pending->rpc) == &rpc_meta_get_attr;
 
-    if (is_get_attr && request->announces_writes) {
-        lease_queue_note_writer(lease_service_queue(leases), request->ino,
-                                request->session);
-    }
-    if (is_get_attr && request->awaits_turn) {
+    if (rpc_request_method(pending->rpc) == &rpc_meta_get_attr &&
+        request->awaits_turn) {
         if (clock_mono_ms() >= pending->deadline_ms) {
             attr->error = EBUSY;
         } else if (attr->error == 0 || conflict->ino != 0) {
@@ -581,8 +501,8 @@ static int get_early_stats(struct shard *shard,
     return 0;
 }
 
-static int read_stats(struct meta_reads *reads,
-                      Gabion__ShardStatsReply **ret_reply)
+int meta_reads_get_stats(struct meta_reads *reads,
+                         Gabion__ShardStatsReply **ret_reply)
 {
     bool is_assessing = healer_is_assessing(reads->healer);
     size_t n_verified;
@@ -590,6 +510,11 @@ static int read_stats(struct meta_reads *reads,
     struct meta_reader *reader;
     int rc = shard_reader_take(reads->shard, &reader);
 
+    if (rc == 0 && meta_reader_is_old(reader)) {
+        shard_reader_release(reads->shard, reader);
+        free(verified);
+        return get_early_stats(reads->shard, ret_reply);
+    }
     if (rc == 0) {
         rc = meta_read_stats(reader, ret_reply);
         if (rc == 0) {
@@ -613,14 +538,6 @@ static int read_stats(struct meta_reads *reads,
         free(verified);
     }
     return rc;
-}
-
-int meta_reads_get_stats(struct meta_reads *reads,
-                         Gabion__ShardStatsReply **ret_reply)
-{
-    return shard_is_below(reads->shard, FEATURE_LEVEL_FLOOR)
-               ? get_early_stats(reads->shard, ret_reply)
-               : read_stats(reads, ret_reply);
 }
 
 /* Errors: -ENOMEM */
@@ -649,7 +566,9 @@ static int add_details(struct meta_reads *reads,
     int rc = shard_reader_take(reads->shard, &reader);
 
     if (rc == 0) {
-        rc = meta_read_slot_stats(reader, request, reply);
+        rc = meta_reader_is_old(reader)
+                 ? 0
+                 : meta_read_slot_stats(reader, request, reply);
         if (rc == 0 && request->requests) {
             rc = add_requests(reads->shard, reply);
         }
@@ -668,10 +587,9 @@ static int add_details(struct meta_reads *reads,
 void meta_reads_serve_stats(struct meta_reads *reads, struct rpc_request *rpc)
 {
     Gabion__ShardStatsReply *reply;
-    bool is_early = shard_is_below(reads->shard, FEATURE_LEVEL_FLOOR);
     int rc = meta_reads_get_stats(reads, &reply);
 
-    if (rc == 0 && !is_early) {
+    if (rc == 0) {
         rc = add_details(reads, rpc, reply);
     }
     if (rc == 0) {
@@ -703,7 +621,6 @@ void meta_reads_serve(struct meta_reads *reads, struct rpc_request *rpc)
     }
     pending->rpc = rpc;
     pending->reads = reads;
-    pending->awaits_directory = may_open_handle(rpc);
     pending->deadline_ms = clock_mono_ms() + LOCK_WAIT_MS;
     pending->read.ready = read_ready;
     pending->pause_ms = PAUSE_MS_MIN;

@@ -134,29 +134,18 @@ static bool exceeds_role(const struct rpc_request *rpc,
 
 /* Keep ops that need a higher feature level out of the log, because a replica
  * of an older release would stop at them. Errors: -EOPNOTSUPP; -EREMCHG the
- * database is closed */
+ * database was closed */
 static int check_level(struct shard *shard,
                        const Gabion__SubmitRequest *request)
 {
-    uint32_t needed = FEATURE_LEVEL_BASE;
-    struct meta_db *db;
-    int rc;
-
     for (size_t i = 0; i < request->n_op; i++) {
         uint32_t level = apply_feature_level(request->op[i]);
 
-        needed = level > needed ? level : needed;
+        if (level > FEATURE_LEVEL_FLOOR && shard_feature_level(shard) < level) {
+            return shard_is_below(shard, level) ? -EOPNOTSUPP : -EREMCHG;
+        }
     }
-    if (needed == FEATURE_LEVEL_BASE) {
-        return 0;
-    }
-    db = shard_hold(shard);
-    if (db == NULL) {
-        return -EREMCHG;
-    }
-    rc = meta_db_feature_level(db) >= needed ? 0 : -EOPNOTSUPP;
-    shard_release(shard);
-    return rc;
+    return 0;
 }
 
 /* ----------------------------------------------------------------- replies */

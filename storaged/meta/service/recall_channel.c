@@ -11,9 +11,6 @@
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-/* The scope of a channel for all shards. */
-#define WHOLE_NODE UINT32_MAX
-
 struct renewal {
     struct rpc_request *rpc;      /* owned; NULL: none */
     struct recall_source *source; /* borrowed */
@@ -27,7 +24,6 @@ struct recall_channel {
     LIST_ENTRY(recall_channel) of_source; /* while it holds a request */
     TAILQ_ENTRY(recall_channel) by_age;
     uint64_t session;
-    uint32_t scope; /* a shard, or WHOLE_NODE */
     int64_t used_ms;
     struct renewal held;
     bool has_news[SHARDS_MAX];
@@ -35,7 +31,7 @@ struct recall_channel {
 
 struct recall_channels {
     pthread_mutex_t lock;    /* guards all; before the locks of the sources */
-    struct hash_table table; /* owned, by session and scope */
+    struct hash_table table; /* owned, by session */
     TAILQ_HEAD(, recall_channel) by_age; /* the same, oldest first */
 };
 
@@ -84,15 +80,13 @@ static bool try_reply_locked(struct recall_channel *channel,
         recall_channel_refuse(renewal->rpc, rc);
         return true;
     }
-    if (channel->scope == WHOLE_NODE) {
-        lease_queue_take_recalls(source->queue, channel->session, &exclusive);
-        reply.exclusive = exclusive.inos;
-        reply.n_exclusive = exclusive.n_inos;
-        reply.turn_ms = exclusive.turn_ms;
-        reply.other_shard = others;
-        reply.n_other_shard = take_other_shards(channel, source->shard, others);
-        reply.is_replaced = is_replaced;
-    }
+    lease_queue_take_recalls(source->queue, channel->session, &exclusive);
+    reply.exclusive = exclusive.inos;
+    reply.n_exclusive = exclusive.n_inos;
+    reply.turn_ms = exclusive.turn_ms;
+    reply.other_shard = others;
+    reply.n_other_shard = take_other_shards(channel, source->shard, others);
+    reply.is_replaced = is_replaced;
     if (!is_replaced && !shared.is_all &&
         shared.n_inos + reply.n_exclusive + reply.n_other_shard == 0 &&
         clock_mono_ms() < renewal->until_ms) {
@@ -118,25 +112,11 @@ static void try_held_locked(struct recall_channel *channel, bool is_replaced)
 
 /* ----------------------------------------------------------------- channels */
 
-static uint64_t hash_of(uint64_t session, uint32_t scope)
-{
-    return hash_u64(hash_u64(session) + scope);
-}
-
 static struct recall_channel *find_locked(struct recall_channels *channels,
-                                          uint64_t session,
-                                          uint32_t scope)
+                                          uint64_t session)
 {
-    HASH_TABLE_FOR_EACH_MATCH (link, &channels->table,
-                               hash_of(session, scope)) {
-        struct recall_channel *channel =
-            HASH_ENTRY(link, struct recall_channel, link);
-
-        if (channel->session == session && channel->scope == scope) {
-            return channel;
-        }
-    }
-    return NULL;
+    return HASH_ENTRY(hash_table_find(&channels->table, hash_u64(session)),
+                      struct recall_channel, link);
 }
 
 static void drop_old_locked(struct recall_channels *channels, int64_t before_ms)
@@ -160,9 +140,7 @@ static struct recall_channel *use_locked(
     const Gabion__RenewSharesRequest *request)
 {
     struct recall_channels *channels = source->channels;
-    uint32_t scope = request->is_channel ? WHOLE_NODE : source->shard;
-    struct recall_channel *channel =
-        find_locked(channels, request->session, scope);
+    struct recall_channel *channel = find_locked(channels, request->session);
 
     if (channel != NULL) {
         TAILQ_REMOVE(&channels->by_age, channel, by_age);
@@ -172,9 +150,8 @@ static struct recall_channel *use_locked(
             return NULL;
         }
         channel->session = request->session;
-        channel->scope = scope;
         hash_table_insert(&channels->table, &channel->link,
-                          hash_of(channel->session, scope));
+                          hash_u64(channel->session));
     }
     channel->used_ms = clock_mono_ms();
     drop_old_locked(channels, channel->used_ms - SHARED_LEASE_TERM_MS);
@@ -217,8 +194,7 @@ void recall_channel_notify(struct recall_source *source, uint64_t session)
     struct recall_channels *channels = source->channels;
 
     LOCK_GUARD(&channels->lock);
-    notify_locked(find_locked(channels, session, WHOLE_NODE), source->shard);
-    notify_locked(find_locked(channels, session, source->shard), source->shard);
+    notify_locked(find_locked(channels, session), source->shard);
 }
 
 void recall_channel_notify_all(struct recall_source *source)
@@ -227,9 +203,7 @@ void recall_channel_notify_all(struct recall_source *source)
 
     LOCK_GUARD(&source->channels->lock);
     TAILQ_FOREACH (channel, &source->channels->by_age, by_age) {
-        if (channel->scope == WHOLE_NODE || channel->scope == source->shard) {
-            notify_locked(channel, source->shard);
-        }
+        notify_locked(channel, source->shard);
     }
 }
 

@@ -8,8 +8,7 @@
  * The channel only makes recalls prompt. Each renewal of a term lists the
  * shard's pending recalls, whatever happens to the channel.
  *
- * A request without `is_channel`, from a mount of an earlier release, is a
- * channel for its own shard's shared leases. Thread-safe; nothing blocks. */
+ * Thread-safe; nothing blocks. */
 #pragma once
 
 #include <stdint.h>

@@ -39,9 +39,6 @@
 /* Interval between the repetitions of a recall. */
 #define REPEAT_MS 250
 
-/* How long an announcement of writes lasts. */
-#define WRITES_MS 4000
-
 struct waiter {
     TAILQ_ENTRY(waiter) link;
     uint64_t session;
@@ -49,7 +46,7 @@ struct waiter {
     bool is_taker;
 };
 
-/* An inode whose lease has recently blocked a request, or that has writers. */
+/* An inode whose lease has recently blocked a request. */
 struct contest {
     struct hash_link link;
     TAILQ_ENTRY(contest) by_age;
@@ -63,11 +60,8 @@ struct contest {
     int64_t shared_ms; /* length of the last shared turn */
     int64_t shared_until_ms;
     int64_t refused_until_ms; /* end of a shared turn of UNWOKEN_MS */
-    uint64_t writer;          /* the last session that has announced writes */
-    int64_t writer_until_ms;
-    int64_t others_until_ms; /* of the writers before it */
-    bool is_pending;         /* a recall waits to be sent */
-    bool has_busy_visitor;   /* in the holder's turn, as the next two */
+    bool is_pending;          /* a recall waits to be sent */
+    bool has_busy_visitor;    /* in the holder's turn, as the next two */
     bool has_writer;
     bool has_unwoken;
     bool is_divided; /* the last request was for a part of the file */
@@ -176,14 +170,8 @@ static void drop_old_locked(struct lease_queue *queue, int64_t before_ms)
         set_pending_locked(queue, oldest, false);
         drop_waiters(oldest, INT64_MAX, 0);
         TAILQ_REMOVE(&queue->by_age, oldest, by_age);
-        if (before_ms != INT64_MAX && queue->now_ms < oldest->writer_until_ms) {
-            oldest->used_ms = queue->now_ms;
-            oldest->holder = 0;
-            TAILQ_INSERT_TAIL(&queue->by_age, oldest, by_age);
-        } else {
-            hash_table_remove(&queue->contests, &oldest->link);
-            free(oldest);
-        }
+        hash_table_remove(&queue->contests, &oldest->link);
+        free(oldest);
         oldest = next;
     }
 }
@@ -323,32 +311,6 @@ int lease_queue_await_turn(struct lease_queue *queue,
     return rc;
 }
 
-void lease_queue_note_writer(struct lease_queue *queue,
-                             uint64_t ino,
-                             uint64_t session)
-{
-    struct contest *contest;
-
-    lock(queue);
-    contest = use_locked(queue, ino, true);
-    if (contest != NULL) {
-        if (contest->writer != session) {
-            contest->others_until_ms = contest->writer_until_ms;
-        }
-        contest->writer = session;
-        contest->writer_until_ms = queue->now_ms + WRITES_MS;
-    }
-    unlock(queue);
-}
-
-static bool has_other_writer(const struct contest *contest, uint64_t session)
-{
-    return contest != NULL &&
-           contest->used_ms < (contest->writer == session
-                                   ? contest->others_until_ms
-                                   : contest->writer_until_ms);
-}
-
 /* Whether a mount defers or queues such an op without owning its file, so that
  * it can hold up the release of that mount's leases. */
 static bool is_queued(const Gabion__Op *op)
@@ -368,8 +330,7 @@ static bool is_wanted_locked(struct lease_queue *queue,
         contest->is_divided =
             op->bytes != NULL && op->bytes->end != BYTE_SET_END;
     }
-    return check_turn(contest, session) != 0 ||
-           (op->is_file_lease && has_other_writer(contest, session));
+    return check_turn(contest, session) != 0;
 }
 
 void lease_queue_decide(struct lease_queue *queue,
@@ -390,10 +351,6 @@ void lease_queue_decide(struct lease_queue *queue,
         if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
             op->take_lease->is_wanted =
                 is_wanted_locked(queue, op->take_lease, session);
-        } else if (op->body_case == GABION__OP__BODY_SET_ATTR &&
-                   op->set_attr->flags_mask != 0) {
-            op->set_attr->has_announced_writer = has_other_writer(
-                use_locked(queue, op->set_attr->ino, false), session);
         }
     }
     unlock(queue);
@@ -465,9 +422,6 @@ bool lease_queue_applied(struct lease_queue *queue, const Gabion__Op *op)
         assert(op->body_case == GABION__OP__BODY_CLOSE_SESSION);
         TAILQ_FOREACH (contest, &queue->by_age, by_age) {
             has_begun |= release_locked(queue, contest, op->session);
-            if (contest->writer == op->session) {
-                contest->writer_until_ms = contest->others_until_ms;
-            }
         }
     }
     unlock(queue);

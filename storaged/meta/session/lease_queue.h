@@ -46,11 +46,6 @@ MUST_CHECK int lease_queue_await_turn(struct lease_queue *queue,
                                       uint64_t holder,
                                       int64_t *pause_ms);
 
-/* Record GetAttrRequest.announces_writes. */
-void lease_queue_note_writer(struct lease_queue *queue,
-                             uint64_t ino,
-                             uint64_t session);
-
 /* Set the fields of one request's ops that the leader decides:
  * TakeLease.is_wanted, and Op.overrides (lease_waits.h). */
 void lease_queue_decide(struct lease_queue *queue,

@@ -1,9 +1,8 @@
 /* Deadlock detection for the leases of files.
  *
  * A mount sends its pending changes in order before it releases a lease. One of
- * them may be blocked by another mount's lease on a file, for example if two
- * mounts write the same two files and each has leased one. Mounts avoid that by
- * leasing the bytes first, but those of 0.4.0 and earlier do not. The leader
+ * them may be blocked by another mount's lease on a file, if that was
+ * granted just before a deferred removal or rename arrived. The leader
  * records which session's ops wait for which holder. If the waits form a cycle,
  * it lets one session's ops pass (Op.overrides).
  *

@@ -3,7 +3,6 @@
 #include <errno.h>
 
 #include "cluster/snapshot/backup_job.h"
-#include "common/feature.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 /* All jobs must fit in one reply, also when each reports two failures. */
@@ -70,9 +69,6 @@ int backup_jobs_change(struct catalog *catalog,
 {
     const Gabion__BackupJob *job = request->backup;
 
-    if (shard_feature_level(catalog->shard) < FEATURE_LEVEL_BACKUP_JOBS) {
-        return -EOPNOTSUPP;
-    }
     if (job == NULL || job->key == 0 || job->key > INT64_MAX ||
         gabion__backup_job__get_packed_size(job) > (backup_job_is_of_client(job)
                                                         ? CLIENT_JOB_SIZE_MAX

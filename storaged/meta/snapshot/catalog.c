@@ -22,13 +22,6 @@
 
 /* ------------------------------------------------------------------ reading */
 
-/* A reader does not see the table until the migration has been committed. */
-static bool has_catalog(struct meta_reader *reader)
-{
-    return reader->db->id.shard == 0 &&
-           meta_reader_prepare_holds(reader) != -EOPNOTSUPP;
-}
-
 /* reader_body */
 static int read_rows(struct meta_reader *reader,
                      const void *request,
@@ -66,7 +59,7 @@ static int read_list(struct shard *shard,
     gabion__list_snapshots_reply__init(list);
     rc = shard_reader_take(shard, &reader);
     if (rc == 0) {
-        rc = has_catalog(reader)
+        rc = reader->db->id.shard == 0
                  ? meta_reader_run(reader, read_rows, NULL, page, list)
                  : 0;
         shard_reader_release(shard, reader);
@@ -148,7 +141,7 @@ Gabion__SnapshotSchedule *catalog_find_schedule(const struct catalog *catalog,
 void catalog_add_stats(struct meta_reader *reader,
                        Gabion__ShardStatsReply *stats)
 {
-    if (has_catalog(reader)) {
+    if (reader->db->id.shard == 0) {
         (void)catalog_table_count(&reader->sql, clock_real_ns() / 1000000,
                                   stats);
     }

@@ -13,8 +13,8 @@ struct catalog {
     Gabion__ListSnapshotsReply *list; /* owned: all snapshots and schedules */
 };
 
-/* Replace the copy by the replica's current version, which is empty below
- * FEATURE_LEVEL_HISTORY. Errors: -EREMCHG, -EIO, -EBADMSG, -ENOMEM */
+/* Replace the copy by the replica's current version.
+ * Errors: -EREMCHG, -EIO, -EBADMSG, -ENOMEM */
 MUST_CHECK int catalog_load(struct catalog *catalog);
 
 void catalog_close(struct catalog *catalog);

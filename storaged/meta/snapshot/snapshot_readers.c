@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "cluster/snapshot/snapshot_rules.h"
-#include "common/feature.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define READERS_MAX 128u /* of one snapshot */
@@ -54,9 +53,6 @@ int snapshot_readers_set(struct snapshotter *snapshotter,
     Gabion__SnapshotReader reader;
     int rc;
 
-    if (shard_feature_level(catalog->shard) < FEATURE_LEVEL_REVOCATION) {
-        return -EOPNOTSUPP;
-    }
     if (request->reader == NULL || request->reader->hold_s > HOLD_S_MAX) {
         return -EINVAL;
     }

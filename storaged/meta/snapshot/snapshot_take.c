@@ -10,7 +10,6 @@
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_series.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/log.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
@@ -69,7 +68,7 @@ static int choose_number(struct cluster_pause *pause, struct errmsg *msg)
         number = MAX(number, list->snapshot[list->n_snapshot - 1]->number + 1);
     }
     taking->snapshot.number = number;
-    return rc == -EOPNOTSUPP ? -EAGAIN : rc; /* it is about to migrate */
+    return rc;
 }
 
 /* cluster_pause.capture. A lock follows later, because the attempt may fail. */
@@ -234,11 +233,8 @@ int snapshot_take(struct snapshotter *snapshotter,
         rc = catalog_fence(&snapshotter->catalog); /* later leaders clean up */
     }
     if (rc == 0) {
-        taking.snapshot.has_locks =
-            snapshotter->map->feature_level >= FEATURE_LEVEL_CARRYING &&
-            (wanted->origin == 0 || wanted->has_locks);
-        taking.snapshot.numbers_locks =
-            snapshotter->map->feature_level >= FEATURE_LEVEL_COHERENCE;
+        taking.snapshot.has_locks = wanted->origin == 0 || wanted->has_locks;
+        taking.snapshot.numbers_locks = true;
         rc = take(&taking, lock_s, msg);
     }
     if (taking.n_captures > (rc == 0 && lock_s == 0 ? 1u : 0u)) {

@@ -6,7 +6,6 @@
 #include "cluster/snapshot/backup_job.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/rpc/rpc_caller.h"
 #include "storaged/access/access.h"
 #include "storaged/meta/jobs/retention_expiry.h"
@@ -83,8 +82,7 @@ static int check_ready(struct snapshotter *snapshotter,
                        const struct shard_job_request *request)
 {
     if (shard_job_should_abort(snapshotter) ||
-        clock_mono_ms() - request->arrived_ms > QUEUED_MS_MAX ||
-        shard_feature_level(snapshotter->job.shard) < FEATURE_LEVEL_HISTORY) {
+        clock_mono_ms() - request->arrived_ms > QUEUED_MS_MAX) {
         return -EREMCHG;
     }
     return catalog_load(&snapshotter->catalog);

@@ -5,10 +5,8 @@
 
 #include "cluster/meta/name_order.h"
 #include "cluster/meta/trash_key.h"
-#include "common/feature.h"
 #include "proto/wire.h"
 #include "storaged/access/visibility.h"
-#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 #define ENTRIES(series)                                                  \
@@ -18,7 +16,6 @@
 #define BY_INODE           "(t.ino, key) > (?1, ?3) ORDER BY t.ino, key"
 
 static const char entries_by_inode[] = ENTRIES("series_ns") BY_INODE;
-static const char entries_of_level_3[] = ENTRIES("0") BY_INODE;
 static const char entries_by_place[] =
     ENTRIES("series_ns") "series_ns IS NOT NULL AND (key, t.ino) > (?3, ?1) "
                          "AND key <= ?4"
@@ -301,29 +298,22 @@ static int serve(struct meta_reader *reader,
                  Gabion__ReadTrashReply *reply)
 {
     const Gabion__ReadTrashRequest *request = query.request;
-    uint32_t level = FEATURE_LEVEL_BASE;
-    int rc = meta_migrate_read_level(&reader->sql, &level);
-    bool has_series = level >= FEATURE_LEVEL_TRASH_SERIES;
+    int rc;
 
-    if (rc != 0) {
-        return rc;
-    }
     if (request->undo != 0) {
-        return has_series ? find_undo(reader, request->undo, reply) : 0;
+        return find_undo(reader, request->undo, reply);
     }
     if (request->n_place > 0) {
-        return has_series ? list_places(reader, &query, reply) : 0;
+        return list_places(reader, &query, reply);
     }
     if (request->directory == 0) {
-        query.text = request->lists_rules ? stored_rules
-                     : has_series         ? entries_by_inode
-                                          : entries_of_level_3;
+        query.text = request->lists_rules ? stored_rules : entries_by_inode;
         return list_rows(reader, &query, reply);
     }
     query.text = one_rule;
     query.after.ino = request->directory;
     rc = list_rows(reader, &query, reply);
-    for (size_t i = 0; rc == 0 && has_series && i < reply->n_rule; i++) {
+    for (size_t i = 0; rc == 0 && i < reply->n_rule; i++) {
         rc = list_moves(reader, &query.visibility, reply->rule[i]->ino, reply);
     }
     return rc;
@@ -359,10 +349,7 @@ static int run(struct meta_reader *reader,
         return -ENOMEM;
     }
     gabion__read_trash_reply__init(reply);
-    rc = meta_reader_prepare_holds(reader);
-    if (rc == 0) {
-        rc = meta_reader_run(reader, fill, NULL, query, reply);
-    }
+    rc = meta_reader_run(reader, fill, NULL, query, reply);
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
@@ -400,14 +387,10 @@ int trash_read_due(struct meta_reader *reader,
 
 int trash_read_stats(struct meta_reader *reader, Gabion__ShardStatsReply *stats)
 {
-    sqlite3_stmt *row;
-    int rc = meta_reader_prepare_holds(reader);
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, READ_TRASH_TOTAL, NULL, 0);
+    int rc = meta_sql_row(row);
 
-    if (rc != 0) {
-        return rc == -EOPNOTSUPP ? 0 : rc;
-    }
-    row = meta_reader_statement(reader, READ_TRASH_TOTAL, NULL, 0);
-    rc = meta_sql_row(row);
     if (rc == 0) {
         stats->trash_entries = meta_sql_u64(row, 0);
         stats->trash_size = meta_sql_u64(row, 1);

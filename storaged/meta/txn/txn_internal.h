@@ -30,10 +30,9 @@ struct txn_op {
     Gabion__Op *op; /* borrowed: the first of them */
     void *cookie;   /* the host's */
     enum txn_op_state state;
-    bool is_stated;         /* `request` has ops with Op.cross_shard */
-    bool is_careful;        /* a shortcut has failed: no hints, and ordered */
-    uint32_t feature_level; /* of this shard, as last peeked */
-    bool is_remote; /* rejected with ERR_CROSS_SHARD, or expected to be */
+    bool is_stated;  /* `request` has ops with Op.cross_shard */
+    bool is_careful; /* a shortcut has failed: no hints, and ordered */
+    bool is_remote;  /* rejected with ERR_CROSS_SHARD, or expected to be */
     bool was_planned_single; /* the map has placed it within this shard */
     bool is_leased;          /* last blocked by a lease of this shard */
     uint64_t tag;            /* of the call in flight; 0: none */

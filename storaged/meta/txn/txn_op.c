@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 
 #include "cluster/meta/op.h"
-#include "common/feature.h"
 #include "common/op_flags.h"
 #include "common/thread/backoff.h"
 #include "storaged/meta/txn/txn_internal.h"
@@ -89,9 +88,7 @@ static void run_plan(struct txn_coordinator *c,
                      struct txn_op *client_op,
                      int64_t now_ms)
 {
-    if (!client_op->is_careful &&
-        client_op->feature_level >= FEATURE_LEVEL_WHOLE_FILES &&
-        txn_steps_can_follow(&client_op->plan)) {
+    if (!client_op->is_careful && txn_steps_can_follow(&client_op->plan)) {
         txn_run(c, client_op, now_ms, NULL);
     } else {
         client_op->is_careful = true; /* if there is another attempt */
@@ -263,9 +260,6 @@ static void peeked(struct txn_coordinator *c,
 {
     struct txn_peek_result *peeked_inode = txn_peeks_next(&client_op->peeks);
 
-    if (peeked_inode == &client_op->peeks.here) {
-        client_op->feature_level = seen->feature_level;
-    }
     *peeked_inode = (struct txn_peek_result){ .is_known = true };
     if (seen->attr != NULL) {
         peeked_inode->exists = true;

@@ -292,9 +292,6 @@ static int64_t step(void *context)
     struct cluster_map *map;
     int rc;
 
-    if (shard_feature_level(service->job.shard) < FEATURE_LEVEL_USAGE) {
-        return WORKER_NO_TIMER;
-    }
     service->client.map = map = shard_job_map(&service->job);
     rc = read_quotas(service);
     read_largest(service);
@@ -323,7 +320,7 @@ bool quota_service_announce(struct quota_service *service)
     bool has_quotas;
 
     if (rc != 0) {
-        return rc != -EOPNOTSUPP;
+        return true;
     }
     has_quotas = service->ledger.n > 0;
     if (!has_quotas) {

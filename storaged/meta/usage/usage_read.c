@@ -19,14 +19,8 @@ static int run_query(struct meta_reader *reader,
                      void *argument)
 {
     struct usage_view view = { reader, { .connection = &reader->sql } };
-    uint32_t level = FEATURE_LEVEL_BASE;
-    int rc = meta_migrate_read_level(&reader->sql, &level);
+    int rc = (*(usage_query *const *)query)(&view, argument);
 
-    if (rc == 0) {
-        rc = level >= FEATURE_LEVEL_USAGE
-                 ? (*(usage_query *const *)query)(&view, argument)
-                 : -EOPNOTSUPP;
-    }
     usage_sql_close(&view.sql);
     return rc;
 }

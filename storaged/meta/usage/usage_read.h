@@ -16,7 +16,7 @@ struct usage_view {
 
 typedef int usage_query(struct usage_view *view, void *argument);
 
-/* Run a query. Errors: -EOPNOTSUPP the feature level is too low; those of the
+/* Run a query. Errors: those of the
  * query, and of shard_reader_take() */
 MUST_CHECK int usage_read(struct meta_reader *reader,
                           usage_query *query,

@@ -55,15 +55,10 @@ static void refuse(const struct usage_service *service,
     }
 }
 
-/* Errors: -EREMCHG, -EOPNOTSUPP */
+/* Errors: -EREMCHG */
 static int check_serving(const struct usage_service *service)
 {
-    if (service->job.host->term == 0) {
-        return -EREMCHG;
-    }
-    return shard_feature_level(service->job.shard) >= FEATURE_LEVEL_USAGE
-               ? 0
-               : -EOPNOTSUPP;
+    return service->job.host->term != 0 ? 0 : -EREMCHG;
 }
 
 /* The conversion waits while the disk is full. Sums must follow deletions. */
@@ -193,8 +188,7 @@ void usage_service_serve(struct usage_service *service, struct rpc_request *rpc)
 
 bool usage_service_announce(struct usage_service *service)
 {
-    return service->quotas != NULL && check_serving(service) != -EOPNOTSUPP &&
-           quota_service_announce(service->quotas);
+    return service->quotas != NULL && quota_service_announce(service->quotas);
 }
 
 Gabion__ListQuotasReply *usage_service_figures(struct usage_service *service)

@@ -15,7 +15,7 @@ static bool has(const struct meta_inode *inode, uint32_t flag)
 
 static bool is_recorded(const struct meta_db *db, uint64_t parent)
 {
-    return parent != 0 && meta_db_feature_level(db) >= FEATURE_LEVEL_USAGE;
+    return parent != 0 && meta_db_has_usage(db);
 }
 
 static int ignore_missing(int rc)
@@ -304,7 +304,7 @@ int parents_adopt(struct meta_db *db, const Gabion__FoundName *name)
 
 int parents_restart_pass(struct meta_db *db)
 {
-    return meta_db_feature_level(db) >= FEATURE_LEVEL_USAGE
+    return meta_db_has_usage(db)
                ? usage_sql_run(&db->usage.sql, USAGE_PASS_RESTART,
                                USAGE_VALUES(0))
                : 0;
@@ -313,13 +313,9 @@ int parents_restart_pass(struct meta_db *db)
 int parents_are_exact(struct meta_sql *connection, bool *ret_are)
 {
     struct usage_sql sql = { .connection = connection };
-    uint32_t level = FEATURE_LEVEL_BASE;
     int64_t parent = 0;
-    int rc = meta_migrate_read_level(connection, &level);
+    int rc = usage_sql_get(&sql, USAGE_PASS_GET, USAGE_VALUES(0), 1, &parent);
 
-    if (rc == 0 && level >= FEATURE_LEVEL_USAGE) {
-        rc = usage_sql_get(&sql, USAGE_PASS_GET, USAGE_VALUES(0), 1, &parent);
-    }
     usage_sql_close(&sql);
     *ret_are = rc == -ENOENT || parent == NAME_PASS_END;
     return ignore_missing(rc);
