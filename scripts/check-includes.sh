@@ -7,17 +7,18 @@ bad=0
 
 # A file may include headers of its own folder and of folders listed before it.
 # Folders joined by "+" form one layer, and may include each other.
+# A folder in parentheses may be included from there on, and has its own place later.
 # Each program builds on the shared folders and on no other program.
 shared=(common common/{memory,text,config,terminal,thread,tls,crypto,object,rpc+common/rpc/express+common/rpc/grpc,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health,conditions})
 library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,version,snapshot,feed,bulk,handover})
 mount=(fusefs/{ops,options,system,process,unit,sleep,echo} fusefs/mount+fusefs/handover fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,sts,lock,object,bucket,multipart,lifecycle,events} gateway)
-node=(storaged/{state,sql,access,block/segment,block,block/service}
+node=(storaged/{state,sql} '(storaged/convert)' storaged/{access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
     storaged/meta/db+storaged/meta/snapshot/rows+storaged/meta/usage/rows
     storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,feed,planner,snapshot,service}
-    storaged/{join,replicas,health,extract,backup} storaged)
+    storaged/{join,replicas,health,extract,backup,convert} storaged)
 commands=(cli cli/{output,admin})
 tool=(ctl/{util,host,setup,tree,tree/trash,status,fsck,dashboard,notify,watch}
     ctl/{policy,node,cluster,identity,server,disk} ctl)

@@ -5,7 +5,6 @@ storaged_sources = files(
   'daemon_options.c',
   'extract_main.c',
   'feature_service.c',
-  'index_move.c',
   'journal.c',
   'local_nodes.c',
   'machine_id.c',
@@ -22,6 +21,7 @@ storaged_sources = files(
 )
 subdir('sql')
 subdir('state')
+subdir('convert')
 subdir('access')
 subdir('block/segment')
 subdir('block')

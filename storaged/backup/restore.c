@@ -16,6 +16,7 @@
 #include "common/random.h"
 #include "storaged/backup/backup_manifest.h"
 #include "storaged/block/index_place.h"
+#include "storaged/convert/page_convert.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/membership/client_numbers.h"
@@ -25,7 +26,6 @@
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/sql/meta_create.h"
-#include "storaged/sql/page_convert.h"
 #include "storaged/state/meta_dir.h"
 #include "storaged/state/state_file.h"
 

@@ -1,6 +1,6 @@
 /* Where a data directory has its block index: with the segments, or with the
- * metadata on another disk (storaged/index_move.h). The paths are relative to
- * the data directory. */
+ * metadata on another disk (storaged/convert/index_move.h). The paths are
+ * relative to the data directory. */
 #pragma once
 
 #include "storaged/block/index_stamp.h"

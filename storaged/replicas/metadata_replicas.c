@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "common/log.h"
-#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/shard/copy_fetch.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"

@@ -14,9 +14,9 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "storaged/block/index_place.h"
+#include "storaged/convert/page_convert.h"
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/sql/meta_create.h"
-#include "storaged/sql/page_convert.h"
 #include "storaged/sql/page_scrub.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/redo_log.h"
@@ -113,7 +113,7 @@ int db_files_convert(const char *data,
                      struct superblock *superblock,
                      struct errmsg *msg)
 {
-    bool is_protected = superblock_level(superblock) >= FEATURE_LEVEL_INTEGRITY;
+    bool is_protected = page_convert_is_protected(superblock_level(superblock));
     glob_t paths;
     int rc = db_files_list(data, &paths);
 

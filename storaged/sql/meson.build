@@ -4,7 +4,6 @@ storaged_sources += files(
   'meta_replace.c',
   'meta_sql.c',
   'page_cache.c',
-  'page_convert.c',
   'page_file.c',
   'page_format.c',
   'page_scrub.c',

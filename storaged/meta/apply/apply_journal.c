@@ -6,8 +6,8 @@
 #include <sys/param.h>
 
 #include "cluster/meta/session_number.h"
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/db/meta_journal.h"
-#include "storaged/meta/db/meta_migrate.h"
 
 static bool has_journal(const struct apply *apply)
 {

@@ -15,9 +15,9 @@
 #include <sys/stat.h>
 
 #include "common/late_write.h"
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_internal.h"
-#include "storaged/meta/db/meta_migrate.h"
 
 static bool has_marks(const struct apply *apply)
 {

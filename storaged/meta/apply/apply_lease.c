@@ -12,8 +12,8 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/apply/apply_internal.h"
-#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_range_lease.h"
 #include "storaged/meta/db/meta_session_rows.h"
 

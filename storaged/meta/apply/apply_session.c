@@ -21,12 +21,12 @@
 #include <sys/stat.h>
 
 #include "cluster/meta/session_number.h"
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/apply/apply_file.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/feed_debts.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
-#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_prealloc.h"
 #include "storaged/meta/db/meta_receipt.h"
 #include "storaged/meta/db/meta_restore.h"

@@ -12,7 +12,6 @@ storaged_sources += files(
   'meta_journal.c',
   'meta_loan.c',
   'meta_lock.c',
-  'meta_migrate.c',
   'meta_object.c',
   'meta_prealloc.c',
   'meta_purge.c',

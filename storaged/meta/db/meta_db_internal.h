@@ -86,10 +86,10 @@
 #include <stdatomic.h>
 
 #include "cluster/meta/ino.h"
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/db/meta_db.h"
 #include "storaged/meta/db/meta_feed.h"
 #include "storaged/meta/db/meta_lock.h"
-#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_object.h"
 #include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/db/rare_rows.h"

@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "cluster/meta/session_number.h"
-#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/convert/meta_migrate.h"
 
 static bool has_receipts(const struct meta_db *db)
 {

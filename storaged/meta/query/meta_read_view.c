@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/snapshot/rows/history_report.h"
 

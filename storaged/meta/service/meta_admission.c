@@ -12,7 +12,7 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "common/op_flags.h"
-#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/service/follower_room.h"
 #include "storaged/meta/session/space_grants.h"
 #include "storaged/state/space.h"

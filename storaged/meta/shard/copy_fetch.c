@@ -14,11 +14,11 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "proto/stubs.pb-c.h"
+#include "storaged/convert/page_convert.h"
 #include "storaged/meta/db/meta_copy.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/meta_sql.h"
-#include "storaged/sql/page_convert.h"
 #include "storaged/sql/page_scrub.h"
 
 #define PATIENCE_MS 20000

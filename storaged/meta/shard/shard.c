@@ -7,7 +7,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/thread/lock_guard.h"
-#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/shard/shard_internal.h"
 
 #define WAL_PAGES_MAX 16384u

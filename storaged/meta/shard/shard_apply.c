@@ -12,8 +12,8 @@
 #include "common/container.h"
 #include "common/memory/arena.h"
 #include "common/thread/lock_guard.h"
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/apply/apply.h"
-#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/shard_internal.h"
 
 /* Entries in one transaction, and their size. */

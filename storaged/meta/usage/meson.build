@@ -1,5 +1,4 @@
 storaged_sources += files(
-  'name_pass.c',
   'quota_ledger.c',
   'quota_metrics.c',
   'quota_service.c',

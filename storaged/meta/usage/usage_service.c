@@ -11,8 +11,8 @@
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
 #include "storaged/access/access.h"
+#include "storaged/convert/name_pass.h"
 #include "storaged/meta/shard/meta_reply.h"
-#include "storaged/meta/usage/name_pass.h"
 #include "storaged/meta/usage/quota_service.h"
 #include "storaged/meta/usage/share_sender.h"
 

@@ -8,9 +8,9 @@
 
 #include <check.h>
 
+#include "storaged/convert/name_pass.h"
 #include "storaged/meta/check/meta_check_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
-#include "storaged/meta/usage/name_pass.h"
 #include "storaged/meta/usage/share_sender.h"
 #include "tests/run_suite.h"
 #include "tests/sim/usage/usage_world.h"

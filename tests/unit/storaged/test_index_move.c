@@ -6,7 +6,7 @@
 #include <check.h>
 
 #include "storaged/block/index_place.h"
-#include "storaged/index_move.h"
+#include "storaged/convert/index_move.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 

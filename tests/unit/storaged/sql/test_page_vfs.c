@@ -11,9 +11,9 @@
 
 #include <check.h>
 
+#include "storaged/convert/page_convert.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/meta_sql.h"
-#include "storaged/sql/page_convert.h"
 #include "storaged/sql/page_format.h"
 #include "storaged/sql/page_scrub.h"
 #include "storaged/sql/page_seal.h"

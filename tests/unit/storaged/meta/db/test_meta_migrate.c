@@ -10,8 +10,8 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/snapshot/catalog.h"
 #include "storaged/sql/meta_create.h"
 #include "tests/lib/meta_fixture.h"

@@ -10,7 +10,7 @@
 #include "common/object/objio_impl.h"
 #include "common/object/policy.h"
 #include "proto/services.pb-c.h"
-#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "tests/lib/block_fake.h"
 #include "tests/lib/service_fixture.h"

@@ -4,8 +4,8 @@
 
 #include <check.h>
 
+#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/snapshot/rows/history_list.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"

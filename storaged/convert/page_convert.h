@@ -4,7 +4,16 @@
  * checksums prove nothing about a file that it may have written since. */
 #pragma once
 
+#include <stdint.h>
+
 #include "common/err.h"
+#include "common/feature.h"
+
+/* Whether a superblock of this level keeps such releases out. */
+static inline bool page_convert_is_protected(uint32_t feature_level)
+{
+    return feature_level >= FEATURE_LEVEL_INTEGRITY;
+}
 
 /* Make every page of the database `path`, which is not open, carry a valid
  * checksum. A database without trailers is rewritten, which needs room for a

@@ -1,4 +1,4 @@
-#include "storaged/index_move.h"
+#include "storaged/convert/index_move.h"
 
 #include <errno.h>
 #include <limits.h>

@@ -1,4 +1,4 @@
-#include "storaged/meta/usage/name_pass.h"
+#include "storaged/convert/name_pass.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/convert/meta_migrate.h"
 
 #include <assert.h>
 #include <errno.h>

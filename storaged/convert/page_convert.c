@@ -1,4 +1,4 @@
-#include "storaged/sql/page_convert.h"
+#include "storaged/convert/page_convert.h"
 
 #include <errno.h>
 #include <fcntl.h>
