@@ -281,11 +281,12 @@ static void reply_after_recalls(void *context,
 }
 
 /* sessions_change_cb */
-static void wake_dormancy(void *context)
+static void sessions_changed(void *context)
 {
     struct meta_service *service = context;
 
     worker_wake(&service->dormancy->worker);
+    worker_wake(&service->reaper->worker);
 }
 
 static int jobs_new(struct meta_service *service,
@@ -311,7 +312,7 @@ static int jobs_new(struct meta_service *service,
                                  .context = service };
     service->reaper = shard_job_new(jobs, &reaper_job);
     service->dormancy = shard_job_new(jobs, &dormancy_job);
-    sessions_on_change(service->sessions, wake_dormancy, service);
+    sessions_on_change(service->sessions, sessions_changed, service);
     service->garbage = shard_job_new(jobs, &garbage_job);
     service->healer = shard_job_new(jobs, &healer_job);
     service->rewriter = shard_job_new(jobs, &rewriter_job);

@@ -24,8 +24,9 @@
 /* A leader ends a session that has been dormant for two weeks. */
 #define SESSIONS_DORMANT_MS_MAX (INT64_C(14) * 24 * 3600 * 1000)
 
-/* Set a callback for when sessions_next_change() has work, before the first
- * session is added. It must not call `sessions`. `context` is borrowed. */
+/* Set a callback for when sessions_next_change() has work, or a session is
+ * added to an empty table. Set it before that. It must not call `sessions`.
+ * `context` is borrowed. */
 typedef void sessions_change_cb(void *context);
 void sessions_on_change(struct sessions *sessions,
                         sessions_change_cb *on_change,

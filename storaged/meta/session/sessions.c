@@ -150,6 +150,9 @@ static int add(struct sessions *sessions, uint64_t id, bool is_new)
         mark_incomplete(&session, session.heard_ms);
     }
     LOCK_GUARD(&sessions->lock);
+    if (sessions->live.n == 0 && sessions->on_change != NULL) {
+        sessions->on_change(sessions->context); /* the reaper has no timer */
+    }
     return insert(&sessions->live, &session);
 }
 
