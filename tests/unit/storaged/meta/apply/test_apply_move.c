@@ -436,6 +436,7 @@ START_TEST(objects_of_which_little_is_live_are_found)
         meta_read_sparse(f.reader, &(struct object_id){ 0, 0 }, 4, ids, &n), 0);
     ck_assert_uint_eq(n, 1);
     ck_assert_uint_eq(ids[0].serial, 4);
+    meta_fixture_reach_floor(&f);
     ck_assert_int_eq(meta_read_on_object(f.reader, &ids[0], 4, pieces, &n), 0);
     ck_assert_uint_eq(n, 1);
     ck_assert_uint_eq(pieces[0].ino, other);
@@ -456,6 +457,7 @@ START_TEST(an_object_that_was_cloned_since_is_not_copied)
     struct object_id id = { f.session, 4 };
     size_t n;
 
+    meta_fixture_reach_floor(&f);
     write_file(other, 0, 200000); /* 4 */
     write_file(other, 0, 120000);
     ck_assert_int_eq(
