@@ -13,6 +13,8 @@
 #include "cluster/validate/validate.h"
 #include "common/encoding.h"
 #include "common/object_id.h"
+#include "storaged/convert/meta_migrate.h"
+#include "storaged/extract/file_copy.h"
 #include "storaged/meta/check/meta_check.h"
 
 const struct meta_shard_id meta_fixture_id = { 0, 0, 63 };
@@ -99,13 +101,36 @@ void meta_fixture_close(struct meta_fixture *f)
     ck_assert_int_eq(rmdir(f->directory), 0);
 }
 
-void meta_fixture_check_and_close(struct meta_fixture *f)
+static void expect_sound(struct meta_db *db)
 {
     struct meta_findings findings;
 
-    ck_assert_int_eq(meta_check(f->db, NULL, NULL, &findings), 0);
+    ck_assert_int_eq(meta_check(db, NULL, NULL, &findings), 0);
     ck_assert_msg(findings.n == 0, "%s", findings.texts[0]);
     meta_findings_clear(&findings);
+}
+
+void meta_fixture_check(struct meta_fixture *f)
+{
+    struct meta_fixture copy = { .id = f->id };
+
+    if (meta_db_feature_level(f->db) >= FEATURE_LEVEL_FLOOR) {
+        expect_sound(f->db);
+        return;
+    }
+    (void)snprintf(copy.path, sizeof copy.path, "%s/copy.db", f->directory);
+    ck_assert_int_eq(file_copy_database(f->path, copy.path), 0);
+    open_database(&copy);
+    meta_fixture_reach_floor(&copy);
+    expect_sound(copy.db);
+    close_database(&copy);
+    file_copy_remove(copy.path);
+}
+
+void meta_fixture_check_and_close(struct meta_fixture *f)
+{
+    meta_fixture_reach_floor(f);
+    expect_sound(f->db);
     meta_fixture_close(f);
 }
 
@@ -118,12 +143,18 @@ void meta_fixture_reopen(struct meta_fixture *f)
 void meta_fixture_apply_batch(struct meta_fixture *f,
                               const Gabion__Batch *batch)
 {
+    uint32_t level = meta_db_feature_level(f->db);
+
     apply_results_free(&f->results);
     f->index++;
     ck_assert_int_eq(meta_db_begin(f->db), 0);
     ck_assert_int_eq(apply_entry(f->db, f->index, batch, &f->results), 0);
     ck_assert_int_eq(meta_db_commit(f->db), 0);
     ck_assert_uint_eq(f->results.n, batch->n_op);
+    if (meta_db_feature_level(f->db) != level && meta_reader_is_old(f->reader)) {
+        meta_reader_close(f->reader);
+        ck_assert_int_eq(meta_reader_open(f->db, &f->reader), 0);
+    }
 }
 
 const Gabion__OpResult *meta_fixture_apply(struct meta_fixture *f,
@@ -195,6 +226,13 @@ void meta_fixture_migrate(struct meta_fixture *f, uint32_t level)
     op.feature_level = level;
     ck_assert_int_eq(
         meta_fixture_apply_own(f, GABION__OP__BODY_MIGRATE, &op)->error, 0);
+}
+
+void meta_fixture_reach_floor(struct meta_fixture *f)
+{
+    if (meta_db_feature_level(f->db) < FEATURE_LEVEL_FLOOR) {
+        meta_fixture_migrate(f, FEATURE_LEVEL_FLOOR);
+    }
 }
 
 int meta_fixture_history(struct meta_fixture *f,

@@ -41,7 +41,9 @@ void meta_fixture_open(struct meta_fixture *f);
 void meta_fixture_open_empty(struct meta_fixture *f, uint32_t shard);
 /* Close and remove everything. */
 void meta_fixture_close(struct meta_fixture *f);
-/* The same, after meta_check has found nothing wrong. */
+/* Expect that meta_check() finds nothing, in a migrated copy if necessary. */
+void meta_fixture_check(struct meta_fixture *f);
+/* Check, close and remove everything. */
 void meta_fixture_check_and_close(struct meta_fixture *f);
 /* A new database in its place, with a first map; session 1 is open. */
 void meta_fixture_remake(struct meta_fixture *f, const struct cluster_map *map);
@@ -71,6 +73,9 @@ const Gabion__OpResult *meta_fixture_run(struct meta_fixture *f,
 void meta_fixture_freeze(struct meta_fixture *f, unsigned slot);
 
 void meta_fixture_migrate(struct meta_fixture *f, uint32_t level);
+
+/* Most queries and meta_check() need FEATURE_LEVEL_FLOOR. */
+void meta_fixture_reach_floor(struct meta_fixture *f);
 
 #define HISTORY_OP(name) GABION__HISTORY_ACTION__HISTORY_##name
 

@@ -421,10 +421,6 @@ static void await_turn(const struct leader *leader,
     if (request->base.descriptor != &gabion__get_attr_request__descriptor) {
         return;
     }
-    if (request->announces_writes) {
-        lease_queue_note_writer(shares_sim_queue(leader->shard), request->ino,
-                                request->session);
-    }
     if (!request->awaits_turn) {
         return;
     }
@@ -735,14 +731,14 @@ void shards_sim_open(const char *folder, uint32_t n_shards)
         rc = meta_db_open(service.path, CLUSTER, &id, &service.db, &msg);
     }
     if (rc == 0) {
+        shares_sim_open(service.db, n_shards);
+        migrate();
         rc = meta_reader_open(service.db, &service.reader);
     }
     if (rc != 0) {
         (void)fprintf(stderr, "%s\n", msg.text);
         abort();
     }
-    shares_sim_open(service.db, n_shards);
-    migrate();
 }
 
 void shards_sim_close(void)

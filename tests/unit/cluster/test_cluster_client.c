@@ -1,4 +1,4 @@
-/* Fetching the map when the first seeds are down. */
+/* Fetching the map when the first seeds are down or too old. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <stdio.h>
@@ -9,6 +9,9 @@
 
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
+#include "common/feature.h"
+#include "common/rpc/rpc_server.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
@@ -102,6 +105,44 @@ START_TEST(hung_seeds_alone_are_unreachable)
 }
 END_TEST
 
+/* A node of release 0.5.0. The context is its map. */
+static void serve_old_map(struct rpc_request *rpc, void *context)
+{
+    Gabion__GetMapReply reply;
+
+    gabion__get_map_reply__init(&reply);
+    reply.map = context;
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+START_TEST(an_older_node_is_reported_unless_another_has_the_map)
+{
+    struct cluster_map *map = node_world_get_map(&world);
+    Gabion__ClusterMap *old = cluster_map_encode(map);
+    const struct rpc_binding binding = { &rpc_cluster_get_map, serve_old_map,
+                                         old };
+    struct rpc_server *server;
+    struct errmsg msg = { "" };
+
+    old->feature_level = FEATURE_LEVEL_FLOOR - 1;
+    ck_assert_int_eq(
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, &binding,
+                       1, 1, &server, &msg),
+        0);
+    ck_assert_int_eq(rpc_server_start(server), 0);
+    (void)snprintf(addresses[0], sizeof addresses[0], "127.0.0.1:%d",
+                   rpc_server_port(server));
+    ck_assert_int_eq(get_map(2, 0, PATIENCE_MS, &msg), -EPROTONOSUPPORT);
+    ck_assert_ptr_nonnull(strstr(msg.text, "older than release 0.6.0"));
+    seeds[1] = world.addresses[1];
+    ck_assert_msg(get_map(2, 0, PATIENCE_MS, &msg) == 0, "%s", msg.text);
+    rpc_server_stop(server, 0);
+    rpc_server_free(server);
+    gabion__cluster_map__free_unpacked(old, NULL);
+    cluster_map_unref(map);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cluster_client");
@@ -113,6 +154,7 @@ int main(void)
                    a_node_is_found_between_hung_seeds_and_an_invalid_one);
     tcase_add_test(tcase, a_rejection_is_reported_rather_than_the_timeouts);
     tcase_add_test(tcase, hung_seeds_alone_are_unreachable);
+    tcase_add_test(tcase, an_older_node_is_reported_unless_another_has_the_map);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

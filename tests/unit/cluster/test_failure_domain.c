@@ -11,7 +11,6 @@
 #include "cluster/health/bottleneck.h"
 #include "cluster/health/host_tolerance.h"
 #include "cluster/map/failure_domain.h"
-#include "common/feature.h"
 #include "common/mix64.h"
 #include "common/rpc_address.h"
 #include "storaged/join/formation_file.h"
@@ -370,8 +369,6 @@ static unsigned most_in_a_zone(const uint32_t *nodes, size_t n)
 START_TEST(zones_change_by_host_and_move_blocks_and_replicas)
 {
     form("aabbccddeeffgghh", NULL, true);
-    ck_assert_int_eq(set_zone("Rack1", 1, 3), -EOPNOTSUPP);
-    map->feature_level = FEATURE_LEVEL_MAX;
     ck_assert_int_eq(set_zone("Rack1", 1, 3), 0);
     ck_assert_int_eq(set_zone("rack1", 2, 4), -EALREADY);
     ck_assert_int_eq(set_zone("rack1", 5, 7), 0);

@@ -34,14 +34,12 @@ static void make_nodes(uint32_t n)
     }
 }
 
-START_TEST(a_cluster_with_older_releases_is_not_large)
+START_TEST(a_cluster_is_large_by_its_number_of_nodes)
 {
     make_nodes(TOPOLOGY_SMALL_MAX);
     ck_assert(!topology_is_large(&map));
     make_nodes(TOPOLOGY_SMALL_MAX + 1);
     ck_assert(topology_is_large(&map));
-    map.feature_level = FEATURE_LEVEL_COHERENCE - 1;
-    ck_assert(!topology_is_large(&map));
 }
 END_TEST
 
@@ -125,7 +123,7 @@ int main(void)
     int n_sizes = sizeof sizes / sizeof *sizes;
 
     tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, a_cluster_with_older_releases_is_not_large);
+    tcase_add_test(tc, a_cluster_is_large_by_its_number_of_nodes);
     tcase_add_loop_test(tc, each_running_node_is_the_successor_of_exactly_one,
                         0, n_sizes);
     tcase_add_loop_test(tc, the_tree_is_shallow_and_no_node_has_many_children,

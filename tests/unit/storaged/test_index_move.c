@@ -21,13 +21,13 @@ static void shell(const char *command)
     ck_assert_msg(system(line) == 0, "%s", command); /* NOLINT: it is fixed */
 }
 
-static struct block_store *start(uint32_t level)
+static struct block_store *start(void)
 {
     static char blocks[128], index[128];
 
     (void)snprintf(blocks, sizeof blocks, "%s/blocks", fixture_dir);
     (void)snprintf(index, sizeof index, "%s/" INDEX_PLACE_APART, fixture_dir);
-    ck_assert_int_eq(index_move(fixture_dir, level, NULL), 0);
+    ck_assert_int_eq(index_move(fixture_dir, NULL), 0);
     fixture_options.dir = blocks;
     fixture_options.segment_size = 2 * LENGTH;
     fixture_options.index = index_place_is_apart(fixture_dir) ? index : NULL;
@@ -44,9 +44,9 @@ static void put(struct block_store *store, uint64_t serial)
 
 /* Start and stop the store, which has `n` blocks. Returns whether it still has
  * its first index. */
-static bool restart(uint32_t level, size_t n)
+static bool restart(size_t n)
 {
-    struct block_store *store = start(level);
+    struct block_store *store = start();
     struct block_info blocks[8];
     uint64_t mark;
     size_t n_found;
@@ -69,7 +69,7 @@ static void setup(void)
 
     fixture_setup();
     shell("mkdir blocks meta");
-    store = start(4);
+    store = start();
     ck_assert_int_eq(block_store_set_variables(store, 1, &(uint64_t){ 1 }, 1),
                      0);
     shell("cp -a blocks killed");
@@ -89,25 +89,16 @@ static const char *const before_moves[] = {
 START_TEST(an_index_moves_without_a_rebuild)
 {
     shell(before_moves[_i]);
-    ck_assert(restart(4, 1));
+    ck_assert(restart(1));
     shell("test -e ssd/index.db && ! ls blocks | grep index.db");
-    ck_assert(restart(4, 1));
-}
-END_TEST
-
-START_TEST(below_level_4_only_a_new_index_goes_there)
-{
-    ck_assert(restart(3, 1));
-    shell("test ! -e ssd/index.db && rm -r blocks");
-    ck_assert(!restart(0, 0));
-    shell("test -e ssd/index.db && test ! -e blocks/index.db");
+    ck_assert(restart(1));
 }
 END_TEST
 
 START_TEST(an_index_that_cannot_move_stays_in_use)
 {
     shell("mkdir ssd/index.db");
-    ck_assert(restart(4, 1));
+    ck_assert(restart(1));
     shell("test -e blocks/index.db && test ! -e blocks/index-stamp");
 }
 END_TEST
@@ -135,14 +126,14 @@ START_TEST(an_index_is_rebuilt_unless_it_matches_the_segments)
 {
     struct block_store *store;
 
-    ck_assert(restart(4, 1));
+    ck_assert(restart(1));
     shell("mkdir last_run this_run && cp -a blocks ssd last_run");
-    store = start(4);
+    store = start();
     shell("cp -a blocks ssd this_run");
     put(store, 2);
     block_store_close(store);
     shell(changes[_i].command);
-    ck_assert_int_eq(restart(4, changes[_i].n_blocks), changes[_i].keeps_index);
+    ck_assert_int_eq(restart(changes[_i].n_blocks), changes[_i].keeps_index);
 }
 END_TEST
 
@@ -176,7 +167,7 @@ START_TEST(blocks_that_a_rolled_back_disk_lacks_count_as_damaged)
     struct block_store *store;
     size_t n;
 
-    ck_assert(restart(4, 1));
+    ck_assert(restart(1));
     fixture_options.segment_size = 0;
     store = fixture_open();
     put_stripes(store, 3, 0, 4);
@@ -207,7 +198,6 @@ int main(void)
     tcase_set_timeout(tcase, 120);
     tcase_add_loop_test(tcase, an_index_moves_without_a_rebuild, 0,
                         sizeof before_moves / sizeof *before_moves);
-    tcase_add_test(tcase, below_level_4_only_a_new_index_goes_there);
     tcase_add_test(tcase, an_index_that_cannot_move_stays_in_use);
     tcase_add_loop_test(tcase,
                         an_index_is_rebuilt_unless_it_matches_the_segments, 0,

@@ -203,6 +203,7 @@ END_TEST
 START_TEST(a_snapshot_is_copied_as_it_was)
 {
     meta_fixture_migrate(&fixture, FEATURE_LEVEL_HISTORY);
+    shards.shards[0].reader = fixture.reader;
     copy.top = meta_fixture_directory(&fixture, META_ROOT_INO, "top");
     copy.data.snapshot = 1;
     make_torn("torn");

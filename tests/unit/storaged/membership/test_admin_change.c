@@ -57,7 +57,7 @@ static void setup(void)
     for (size_t i = 0; i < loaded->shards[0].n_replicas; i++) {
         loaded->shards[0].replica_ids[i] = i + 1;
     }
-    loaded->feature_level = FEATURE_LEVEL_ADMINISTRATION;
+    loaded->feature_level = FEATURE_LEVEL_FLOOR;
     map = cluster_map_encode(loaded);
     ck_assert_ptr_nonnull(map);
     cluster_map_unref(loaded);
@@ -213,8 +213,6 @@ START_TEST(invalid_changes_are_refused)
     ck_assert_int_eq(maintain(6, 1), -ENOENT);
     ck_assert_int_eq(maintain(1, CLUSTER_MAINTENANCE_S_MAX + 1), -EINVAL);
     ck_assert_int_eq(evict(0), -EINVAL);
-    map->feature_level = FEATURE_LEVEL_INTEGRITY;
-    ck_assert_int_eq(maintain(1, 1), -EOPNOTSUPP);
 }
 END_TEST
 
@@ -414,8 +412,6 @@ static bool is_revoked(const char *name, const char *serial)
 
 START_TEST(a_revoked_name_admits_only_what_is_added_later)
 {
-    ck_assert_int_eq(change_identity(REVOKE, "ann", ""), -EOPNOTSUPP);
-    map->feature_level = FEATURE_LEVEL_REVOCATION;
     ck_assert_int_eq(change_identity(ADD, "ann", ""), -EINVAL);
     ck_assert_int_eq(change_identity(ADD, "ann", "xy"), -EINVAL);
     ck_assert_int_eq(change_identity(RECORD, "ann", "02"), 0);
@@ -436,7 +432,6 @@ END_TEST
 
 START_TEST(a_full_list_of_identities_drops_no_revocation)
 {
-    map->feature_level = FEATURE_LEVEL_REVOCATION;
     ck_assert_int_eq(change_identity(RECORD, "root", "01"), 0);
     for (unsigned i = 0; i < CLUSTER_ADMINS_MAX; i++) {
         struct cluster_admin admin = { .name = "ann", .is_revoked = true };

@@ -24,7 +24,7 @@ static void set_up(void)
     make_hosts(1);
     map = make_map(7, 1, "copies:1");
     message = cluster_map_encode(map);
-    message->feature_level = FEATURE_LEVEL_CENSUS;
+    message->feature_level = FEATURE_LEVEL_FLOOR;
     memset(&unused, 0xff, sizeof unused);
     last_id = 0;
 }
@@ -221,12 +221,12 @@ END_TEST
 START_TEST(a_client_owns_only_the_sessions_since_it_was_added)
 {
     const uint64_t restored = UINT64_C(1) << 40;
-    const uint64_t counters[] = { 50, 100, 2 * restored };
+    /* Releases before 0.5.0 have recorded no counter. */
+    const uint64_t counters[] = { 0, 100, 2 * restored };
 
     for (uint32_t i = 0; i < 3; i++) {
         ck_assert_uint_eq(add(0, 0), i + 1);
         client_numbers_begin(message, counters[i]);
-        message->feature_level = FEATURE_LEVEL_COHERENCE;
     }
     ck_assert_uint_eq(client_numbers_latest_session(message), 2 * restored);
     client_numbers_restart(message, 3 * restored);

@@ -55,7 +55,7 @@ static void make_map(unsigned n_nodes)
             loaded->shards[i].replica_ids[j] = 1 + j;
         }
     }
-    loaded->feature_level = FEATURE_LEVEL_CLASSES;
+    loaded->feature_level = FEATURE_LEVEL_FLOOR;
     map = cluster_map_encode(loaded);
     cluster_map_unref(loaded);
     ck_assert_int_eq(failure_domain_place_new(map), 0);
@@ -140,8 +140,6 @@ START_TEST(a_class_needs_its_nodes_and_failure_domains)
     ck_assert_ptr_nonnull(strstr(msg.text, "too few failure domains"));
     ck_assert_int_eq(admit("copies:1,nvme"), 0);
     ck_assert_int_eq(admit("copies:2 then copies:2,zstd after 1d"), -EINVAL);
-    map->feature_level--;
-    ck_assert_int_eq(admit("copies:2,hdd"), -EOPNOTSUPP);
 }
 END_TEST
 
@@ -187,9 +185,10 @@ START_TEST(a_failure_domain_outranks_a_class)
     struct cluster_map *decoded;
 
     make_map(9);
-    map->feature_level += is_coded;
     map->node[1]->disk_class = map->node[2]->disk_class = DISK_CLASS_SSD;
     ck_assert_int_eq(admit(is_coded ? "ec:2+1,ssd" : "copies:3,ssd"), 0);
+    map->class_table[0]->n_coding *=
+        is_coded; /* release 0.5.0 has listed none */
     ck_assert_int_eq(cluster_map_decode(map, &decoded, &msg), 0);
     teardown();
     map = cluster_map_encode(decoded);

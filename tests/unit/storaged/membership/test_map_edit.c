@@ -261,9 +261,6 @@ START_TEST(an_access_key_changes_by_compare_and_swap)
     make_map("000", "");
     ck_assert_int_eq(change_client("1", 1), 0);
     ck_assert_int_eq(change_client("2", 2), 0);
-    map->feature_level = FEATURE_LEVEL_INTEGRITY;
-    ck_assert_int_eq(set_access_key(1, none, first), -EOPNOTSUPP);
-    map->feature_level = FEATURE_LEVEL_WHOLE_FILES;
     ck_assert_int_eq(set_access_key(3, none, first), -ENOENT);
     ck_assert_int_eq(set_access_key(1, none, first + 1), -EINVAL);
     ck_assert_int_eq(set_access_key(1, none, first), 0);
@@ -406,15 +403,11 @@ START_TEST(a_new_node_gets_an_id_that_no_node_had)
 }
 END_TEST
 
-START_TEST(two_nodes_get_two_replicas_from_their_feature_level)
+START_TEST(two_nodes_get_two_replicas)
 {
     make_map("000", "replicas=1");
     ck_assert_int_eq(map_edit_drain(map, 3, true), 0);
     map->replicas = 3;
-    map->feature_level = FEATURE_LEVEL_COHERENCE - 1;
-    ck_assert_int_eq(map_spread(map), 0);
-    ck_assert_uint_eq(count(1) + count(2), N_SHARDS);
-    map->feature_level++;
     ck_assert_int_eq(map_spread(map), 0);
     ck_assert_uint_eq(count(1), N_SHARDS);
     ck_assert_uint_eq(count(2), N_SHARDS);
@@ -671,20 +664,6 @@ START_TEST(a_wider_policy_leaves_blocks_where_they_are)
 }
 END_TEST
 
-START_TEST(compression_is_refused_below_its_feature_level)
-{
-    const uint32_t policy = policy_pack(2, 1) | POLICY_COMPRESSED;
-    struct errmsg msg = { "" };
-
-    make_map(widened[0], "");
-    map->feature_level = FEATURE_LEVEL_INTEGRITY;
-    ck_assert_int_eq(map_place_add_policy(map, policy, &msg), -EOPNOTSUPP);
-    ck_assert_ptr_nonnull(strstr(msg.text, "needs feature level 2"));
-    map->feature_level = FEATURE_LEVEL_WHOLE_FILES;
-    ck_assert_int_eq(map_place_add_policy(map, policy, &msg), -EALREADY);
-}
-END_TEST
-
 START_TEST(a_policy_is_refused_without_nodes_for_it)
 {
     struct errmsg msg = { "" };
@@ -735,6 +714,7 @@ static void set_default(uint32_t k, uint32_t m)
     setting.value = policy_pack(k, m);
     request.body_case = GABION__ADMINISTER_REQUEST__BODY_SETTING;
     request.setting = &setting;
+    map->feature_level = FEATURE_LEVEL_FLOOR;
     ck_assert_int_eq(admin_change_apply(map, &request, 0, NULL), 0);
 }
 
@@ -751,7 +731,6 @@ static uint32_t narrow_for(uint32_t node)
 START_TEST(a_former_default_policy_blocks_no_drain)
 {
     make_map("000000", "");
-    map->feature_level = FEATURE_LEVEL_CENSUS;
     set_default(4, 2);
     ck_assert_uint_eq(narrow_for(6), 0);
     set_default(2, 1);
@@ -774,7 +753,6 @@ END_TEST
 START_TEST(replicas_that_were_chosen_outlast_the_default_policy)
 {
     make_map("0000000", "replicas=7");
-    map->feature_level = FEATURE_LEVEL_CENSUS;
     set_default(2, 1);
     expect_refusal(-ENOSPC, GABION__NODE_CHANGE__NODE_DRAIN, 3, 0);
 }
@@ -797,7 +775,7 @@ int main(void)
     tcase_add_loop_test(tcase, a_limit_leaves_a_mount_alive, 0, 3);
     tcase_add_test(tcase, another_address_is_the_same_replicas);
     tcase_add_test(tcase, a_new_node_gets_an_id_that_no_node_had);
-    tcase_add_test(tcase, two_nodes_get_two_replicas_from_their_feature_level);
+    tcase_add_test(tcase, two_nodes_get_two_replicas);
     tcase_add_test(tcase, what_is_spread_is_left_alone);
     tcase_add_test(tcase, only_the_replicas_of_a_dead_node_move);
     tcase_add_test(tcase, without_another_node_a_replica_stays);
@@ -813,7 +791,6 @@ int main(void)
     tcase_add_loop_test(tcase, a_wider_policy_leaves_blocks_where_they_are, 0,
                         sizeof widened / sizeof widened[0]);
     tcase_add_test(tcase, a_policy_is_refused_without_nodes_for_it);
-    tcase_add_test(tcase, compression_is_refused_below_its_feature_level);
     tcase_add_test(tcase, nodes_that_the_widest_policy_needs_are_not_drained);
     tcase_add_test(
         tcase, blocks_leave_a_dead_node_although_the_widest_policy_lacks_one);

@@ -125,11 +125,8 @@ START_TEST(an_unsafe_or_malformed_identity_is_refused)
     case 5:
         policy[CLUSTER_S3_TEXT_SIZE_MAX] = ' ';
         break;
-    case 6:
-        change.keys[1].imported_key = change.ids[1]; /* without a secret */
-        break;
     default:
-        map->feature_level--;
+        change.keys[1].imported_key = change.ids[1]; /* without a secret */
     }
     ck_assert_int_eq(apply(&change), -EINVAL);
     ck_assert_ptr_null(map->client[0]->s3);
@@ -245,7 +242,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, an_identity_changes_only_from_its_revision);
     tcase_add_loop_test(tcase, an_unsafe_or_malformed_identity_is_refused, 0,
-                        8);
+                        7);
     tcase_add_test(tcase, all_identities_together_have_a_limit);
     tcase_add_test(tcase,
                    the_latest_removed_copies_are_remembered_until_they_return);

@@ -93,18 +93,18 @@ START_TEST(a_slot_that_is_the_whole_problem_stays)
 }
 END_TEST
 
-START_TEST(a_distant_shard_helps_if_the_neighbours_cannot)
+START_TEST(a_distant_shard_helps_and_nothing_else_moves)
 {
     fill(3, 10000, 0);
     for (unsigned shard = 0; shard < N_SHARDS; shard++) {
-        relief.is_excluded[shard] = shard != 10;
+        relief.is_excluded[shard] = true;
     }
     ck_assert(!relieve(3));
-    relief.is_excluded[11] = false;
+    relief.is_excluded[10] = false;
     ck_assert(relieve(3));
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
         ck_assert(shards[slot] == slot / WIDTH ||
-                  !relief.is_excluded[shards[slot]]);
+                  (slot / WIDTH == 3 && shards[slot] == 10));
     }
 }
 END_TEST
@@ -163,7 +163,7 @@ int main(void)
     tcase_add_test(tcase, small_or_even_loads_move_nothing);
     tcase_add_test(tcase, a_large_shard_and_a_busy_one_are_divided);
     tcase_add_test(tcase, a_slot_that_is_the_whole_problem_stays);
-    tcase_add_test(tcase, a_distant_shard_helps_if_the_neighbours_cannot);
+    tcase_add_test(tcase, a_distant_shard_helps_and_nothing_else_moves);
     tcase_add_test(tcase, random_loads_come_to_rest);
     tcase_add_loop_test(tcase, daily_jobs_come_to_rest, 0, 5);
     suite_add_tcase(suite, tcase);

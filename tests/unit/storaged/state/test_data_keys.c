@@ -8,7 +8,6 @@
 
 #include "common/clock.h"
 #include "common/crypto/key_file.h"
-#include "common/feature.h"
 #include "storaged/state/data_keys.h"
 #include "tests/lib/host_dirs.h"
 #include "tests/run_suite.h"
@@ -211,9 +210,6 @@ START_TEST(keys_beyond_the_sixth_are_hidden_from_earlier_releases)
     write_keys("1 " ONE "\n");
     ck_assert_int_eq(admit(1), 0);
     write_keys("1 " ONE "\n2047 " TWO "\n");
-    map->feature_level = FEATURE_LEVEL_KEY_VERSIONS - 1;
-    ck_assert_int_eq(admit(2047), -ENOKEY);
-    map->feature_level++;
     ck_assert_int_eq(admit(2047), 0);
     ck_assert_int_eq(find(2047, ""), 0);
     ck_assert_int_eq(data_keys_confirm(keys, UINT32_MAX, 1, NULL), -ENOKEY);

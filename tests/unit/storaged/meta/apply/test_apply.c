@@ -576,6 +576,7 @@ START_TEST(stats_count)
 
     ck_assert_int_eq(meta_fixture_write(&f, ino, 0, 100), 0);
     ck_assert_int_eq(meta_fixture_write(&f, ino, 0, 100), 0);
+    meta_fixture_reach_floor(&f);
     ck_assert_int_eq(meta_read_stats(f.reader, &reply), 0);
     ck_assert_uint_eq(reply->n_inodes, 2);
     ck_assert_uint_eq(reply->n_objects, 2);

@@ -6,7 +6,6 @@
 
 #include <check.h>
 
-#include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/db/meta_range_lease.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
@@ -78,11 +77,7 @@ static void setup(void)
 
 static void teardown(void)
 {
-    struct meta_findings findings;
-
-    ck_assert_int_eq(meta_check(f.db, NULL, NULL, &findings), 0);
-    ck_assert_uint_eq(findings.n, 0);
-    meta_findings_clear(&findings);
+    meta_fixture_check(&f);
     meta_fixture_close(&f);
 }
 

@@ -13,7 +13,6 @@
 #include <check.h>
 
 #include "common/object_id.h"
-#include "storaged/meta/check/meta_check.h"
 #include "tests/lib/random_ops.h"
 #include "tests/run_suite.h"
 
@@ -235,7 +234,6 @@ static void check_objects(void)
     char sql[128];
     size_t n = 0;
     size_t n_garbage = 0;
-    Gabion__ShardStatsReply *stats;
 
     model_live(r.model, live);
     for (size_t i = 0; i < r.model->n_objects; i++) {
@@ -252,23 +250,17 @@ static void check_objects(void)
                        (long long)object->session, (long long)object->serial);
         ck_assert_int_eq(meta_fixture_query(&r.f, sql), (int64_t)live[i]);
     }
-    ck_assert_int_eq(meta_read_stats(r.f.reader, &stats), 0);
-    ck_assert_uint_eq(stats->n_objects, n);
-    ck_assert_uint_eq(stats->n_garbage, n_garbage);
-    ck_assert_uint_eq(stats->n_inodes, n_living());
-    ck_assert_uint_eq(stats->n_sessions, r.model->shards[0].n_sessions);
-    gabion__shard_stats_reply__free_unpacked(stats, NULL);
+    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT n_objects FROM counter"), (int64_t)n);
+    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT count(*) FROM object WHERE live = 0"), (int64_t)n_garbage);
+    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT n_inodes FROM counter"), (int64_t)n_living());
+    ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT count(*) FROM session"), (int64_t)r.model->shards[0].n_sessions);
     ck_assert_int_eq(meta_fixture_query(&r.f, "SELECT count(*) FROM object"),
                      (int64_t)n);
 }
 
 static void check_soundness(void)
 {
-    struct meta_findings findings;
-
-    ck_assert_int_eq(meta_check(r.f.db, NULL, NULL, &findings), 0);
-    ck_assert_msg(findings.n == 0, "%s", findings.texts[0]);
-    meta_findings_clear(&findings);
+    meta_fixture_check(&r.f);
 }
 
 static void check_all(void)

@@ -26,6 +26,7 @@
 #include "storaged/meta/db/meta_dentry.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_coordinator.h"
+#include "storaged/meta/txn/txn_steps.h"
 #include "tests/run_suite.h"
 
 #define SHARDS      2u
@@ -78,6 +79,16 @@ static struct {
 } w;
 
 static uint64_t hash;
+
+typeof(txn_steps_can_follow) __real_txn_steps_can_follow,
+    __wrap_txn_steps_can_follow;
+
+/* The coordinators of the first two levels have prepared every part. */
+bool __wrap_txn_steps_can_follow(const struct txn_plan *plan)
+{
+    return w.level >= FEATURE_LEVEL_WHOLE_FILES &&
+           __real_txn_steps_can_follow(plan);
+}
 
 static void note(uint64_t value)
 {

@@ -218,6 +218,7 @@ static void check_place(uint64_t layout, uint64_t pass)
         meta_read_target_layout(f.reader, &found_layout, &found_pass), 0);
     ck_assert_uint_eq(found_layout, layout);
     ck_assert_uint_eq(found_pass, pass);
+    meta_fixture_reach_floor(&f);
     ck_assert_int_eq(meta_read_stats(f.reader, &stats), 0);
     ck_assert_uint_eq(stats->layout, pass == 0 ? layout : 0);
     gabion__shard_stats_reply__free_unpacked(stats, NULL);
@@ -283,6 +284,7 @@ START_TEST(stats_tell_of_the_danger)
     ck_assert_int_eq(mark(1, 1, false), 0);
     ck_assert_int_eq(mark(2, 2, false), 0);
     ck_assert_int_eq(mark(3, 3, false), 0);
+    meta_fixture_reach_floor(&f);
     ck_assert_int_eq(meta_read_stats(f.reader, &stats), 0);
     ck_assert_uint_eq(stats->n_repair, 3);
     ck_assert_uint_eq(stats->n_endangered, 2);

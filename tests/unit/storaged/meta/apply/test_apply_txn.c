@@ -13,7 +13,6 @@
 #include "cluster/validate/validate.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
-#include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/query/meta_read_txn.h"
 #include "tests/lib/cluster_oracle.h"
 #include "tests/lib/meta_fixture.h"
@@ -178,11 +177,7 @@ static int lock_file(uint64_t ino)
 
 static void expect_sound(void)
 {
-    struct meta_findings findings;
-
-    ck_assert_int_eq(meta_check(f.db, NULL, NULL, &findings), 0);
-    ck_assert_msg(findings.n == 0, "%s", findings.texts[0]);
-    meta_findings_clear(&findings);
+    meta_fixture_check(&f);
 }
 
 /* ------------------------------------------------------------- participants */

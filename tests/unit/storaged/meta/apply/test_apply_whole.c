@@ -510,7 +510,6 @@ END_TEST
 
 START_TEST(the_ops_need_the_migration)
 {
-    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     Gabion__Op op = GABION__OP__INIT;
     struct publish publish;
 
@@ -521,8 +520,6 @@ START_TEST(the_ops_need_the_migration)
     op.publish = &publish.body;
     ck_assert_uint_eq(apply_version(&op), 4);
     ck_assert_int_eq(publish_run(&publish), EOPNOTSUPP);
-    query.ino = ROOT;
-    ck_assert_int_eq(whole_inspect(&query, 1)->error, EOPNOTSUPP);
     whole_migrate();
     ck_assert_int_eq(publish_run(&publish), 0);
     ck_assert_str_eq(whole_annotation(publish.body.ino), "new");
@@ -568,6 +565,7 @@ START_TEST(the_consistency_check_covers_the_new_table)
 {
     struct meta_findings findings;
 
+    meta_fixture_reach_floor(&f);
     (void)whole_file("a");
     ck_assert_int_eq(sqlite3_exec(f.sqlite, damage[_i], NULL, NULL, NULL),
                      SQLITE_OK);

@@ -38,7 +38,7 @@ static void setup(void)
     whole_setup();
     file = meta_fixture_file(&f, ROOT, "file");
     first = overwrite();
-    migrate.feature_level = FEATURE_LEVEL_HOLDS;
+    migrate.feature_level = FEATURE_LEVEL_FLOOR;
     ck_assert_int_eq(run_own(GABION__OP__BODY_MIGRATE, &migrate), 0);
 }
 

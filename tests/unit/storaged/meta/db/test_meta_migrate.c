@@ -12,7 +12,6 @@
 
 #include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/snapshot/catalog.h"
 #include "storaged/sql/meta_create.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
@@ -81,24 +80,18 @@ START_TEST(a_rollback_restores_the_old_format)
 }
 END_TEST
 
-START_TEST(a_reader_logs_no_error_before_the_migration_is_committed)
+START_TEST(a_reader_is_old_until_the_migration_is_committed)
 {
-    int old_stderr = dup(STDERR_FILENO);
-    FILE *log = tmpfile();
-    Gabion__ShardStatsReply *stats;
+    struct meta_reader *reader;
 
-    ck_assert_ptr_nonnull(log);
     ck_assert_int_eq(meta_db_begin(f.db), 0);
-    ck_assert_int_eq(meta_migrate(f.db, FEATURE_LEVEL_MAX), 0);
-    ck_assert_int_ge(dup2(fileno(log), STDERR_FILENO), 0);
-    ck_assert_int_eq(meta_read_stats(f.reader, &stats), 0);
-    catalog_add_stats(f.reader, stats);
-    gabion__shard_stats_reply__free_unpacked(stats, NULL);
-    ck_assert_int_ge(dup2(old_stderr, STDERR_FILENO), 0);
-    ck_assert_int_eq(lseek(fileno(log), 0, SEEK_END), 0);
-    meta_db_rollback(f.db);
-    (void)fclose(log);
-    (void)close(old_stderr);
+    ck_assert_int_eq(meta_migrate(f.db, FEATURE_LEVEL_FLOOR), 0);
+    for (int is_committed = 0; is_committed <= 1; is_committed++) {
+        ck_assert_int_eq(is_committed ? meta_db_commit(f.db) : 0, 0);
+        ck_assert_int_eq(meta_reader_open(f.db, &reader), 0);
+        ck_assert(meta_reader_is_old(reader) == !is_committed);
+        meta_reader_close(reader);
+    }
 }
 END_TEST
 
@@ -262,8 +255,7 @@ int main(void)
     tcase_add_test(tcase, a_migration_keeps_the_files_and_survives_reopening);
     tcase_add_test(tcase, repeated_lower_and_unknown_levels_change_nothing);
     tcase_add_test(tcase, a_rollback_restores_the_old_format);
-    tcase_add_test(tcase,
-                   a_reader_logs_no_error_before_the_migration_is_committed);
+    tcase_add_test(tcase, a_reader_is_old_until_the_migration_is_committed);
     tcase_add_test(tcase, the_index_of_cookies_gets_all_columns_of_an_entry);
     tcase_add_test(tcase, a_large_shard_keeps_its_index_of_cookies);
     tcase_add_test(tcase, older_replicas_stop_at_a_migration);

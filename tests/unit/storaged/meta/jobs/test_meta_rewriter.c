@@ -10,7 +10,6 @@
 #include "common/object/objio_impl.h"
 #include "common/object/policy.h"
 #include "proto/services.pb-c.h"
-#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "tests/lib/block_fake.h"
 #include "tests/lib/service_fixture.h"
@@ -529,23 +528,6 @@ START_TEST(objects_are_emptied_when_nodes_are_full)
 }
 END_TEST
 
-static void migrate(void)
-{
-    struct errmsg msg = { "" };
-    struct meta_shard_id id;
-    struct meta_db *db;
-    uint64_t cluster;
-
-    fixture_stop();
-    ck_assert_int_eq(meta_db_identify(fixture.path, &cluster, &id, &msg), 0);
-    ck_assert_int_eq(meta_db_open(fixture.path, cluster, &id, &db, &msg), 0);
-    ck_assert_int_eq(meta_db_begin(db), 0);
-    ck_assert_int_eq(meta_migrate(db, FEATURE_LEVEL_HOLDS), 0);
-    ck_assert_int_eq(meta_db_commit(db), 0);
-    meta_db_close(db);
-    fixture_start();
-}
-
 static int change_hold(Gabion__HoldAction action)
 {
     Gabion__HoldRequest request = GABION__HOLD_REQUEST__INIT;
@@ -568,8 +550,6 @@ START_TEST(full_nodes_take_no_copy_of_what_a_backup_holds)
     struct object_id held = write_file(0, 200000);
     struct object_id newer;
 
-    ck_assert_int_eq(change_hold(GABION__HOLD_ACTION__HOLD_OPEN), EOPNOTSUPP);
-    migrate();
     ck_assert_int_eq(change_hold(GABION__HOLD_ACTION__HOLD_AGE), EINVAL);
     ck_assert_int_eq(change_hold(GABION__HOLD_ACTION__HOLD_OPEN), 0);
     ck_assert_int_eq(change_hold(GABION__HOLD_ACTION__HOLD_SEAL), 0);

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include <check.h>
+#include <sqlite3.h>
 
 #include "common/clock.h"
 #include "common/object/objio.h"
@@ -91,7 +92,7 @@ static void setup(void)
 
     snapshot = 0;
     while_copying = NULL;
-    feature_level = FEATURE_LEVEL_WHOLE_FILES;
+    feature_level = FEATURE_LEVEL_FLOOR;
     fixture_setup();
     mount = mount_open();
     fake = block_fake_new(FIXTURE_NODES, 1);
@@ -261,6 +262,25 @@ START_TEST(files_are_packed_by_directory_and_keep_their_attributes)
 }
 END_TEST
 
+/* Put the inline bytes into the rows of their extents, as release 0.1 has. */
+static void store_in_base_format(void)
+{
+    sqlite3 *db;
+
+    fixture_stop();
+    ck_assert_int_eq(sqlite3_open(fixture.path, &db), SQLITE_OK);
+    ck_assert_int_eq(
+        sqlite3_exec(db,
+                     "UPDATE extent SET data = d.data FROM inline_data d"
+                     " WHERE d.ino = extent.ino AND d.offset = extent.offset;"
+                     "DELETE FROM inline_data;"
+                     "INSERT INTO inline_upgrade VALUES (1, 0, 0)",
+                     NULL, NULL, NULL),
+        SQLITE_OK);
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+    fixture_start();
+}
+
 /* The files lie beyond the step of the upgrade that the migration takes. */
 START_TEST(files_of_the_base_format_are_packed)
 {
@@ -269,6 +289,7 @@ START_TEST(files_of_the_base_format_are_packed)
         write_file(0, 1, 0);
     }
     write_files();
+    store_in_base_format();
     restart(1);
     check_packed_contents();
 }
@@ -433,49 +454,12 @@ START_TEST(a_request_fails_while_the_data_stays_inline)
 }
 END_TEST
 
-static void hold_garbage(uint32_t ms)
-{
-    Gabion__PauseRequest request = GABION__PAUSE_REQUEST__INIT;
-    Gabion__PauseReply *reply;
-
-    request.cluster = FIXTURE_CLUSTER;
-    request.hold_garbage_ms = ms;
-    reply = fixture_call(&rpc_meta_pause, &request.base);
-    ck_assert_int_eq(reply->error, 0);
-    free_reply(reply);
-}
-
 static unsigned times_deleted(const struct object_id *id)
 {
     uint32_t node = placement_nodes(fixture.map->placement, id)[0];
 
     return fake_times_deleted(&fixture.fakes[node - 1], id);
 }
-
-START_TEST(a_dead_pack_stays_while_a_backup_holds_it)
-{
-    const struct timespec passes = { .tv_sec = 3 * GARBAGE_PERIOD_MS / 1000 };
-    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
-    struct object_id pack;
-
-    restart(0);
-    write_files();
-    restart(1);
-    pack = wait_for_pack(0, 0).object.id;
-    restart(0);
-    hold_garbage(GARBAGE_HOLD_MAX_MS);
-    for (size_t i = 0; i < N_FILES; i++) {
-        write_file(i, FILE_SIZE, 0);
-    }
-    (void)nanosleep(&passes, NULL);
-    ck_assert_uint_eq(fixture_stats().n_garbage, 1);
-    ck_assert_uint_eq(times_deleted(&pack), 0);
-    hold_garbage(1);
-    while (times_deleted(&pack) == 0) {
-        ck_assert(look_again(deadline_ms));
-    }
-}
-END_TEST
 
 static void change_history(Gabion__HistoryAction action, uint64_t number)
 {
@@ -516,7 +500,6 @@ START_TEST(the_data_of_snapshots_is_packed_compacted_and_freed)
 {
     struct object_id pack;
 
-    feature_level = FEATURE_LEVEL_HISTORY;
     restart(0);
     write_files();
     for (uint64_t number = 1; number <= 3; number++) {
@@ -545,7 +528,6 @@ START_TEST(a_full_node_removes_files_of_a_snapshot_and_prunes_it)
     int64_t deadline_ms = clock_mono_ms() + SOON_MS;
     struct op_box box;
 
-    feature_level = FEATURE_LEVEL_HISTORY;
     files[0] = mount_create(&mount, "file");
     write_file(0, FILE_SIZE, 0);
     change_history(GABION__HISTORY_ACTION__HISTORY_BEGIN_EPOCH, 1);
@@ -577,7 +559,7 @@ int main(void)
     tcase_set_timeout(tcase, 150);
     tcase_add_loop_test(tcase,
                         files_are_packed_by_directory_and_keep_their_attributes,
-                        FEATURE_LEVEL_WHOLE_FILES, FEATURE_LEVEL_MAX + 1);
+                        FEATURE_LEVEL_FLOOR, FEATURE_LEVEL_MAX + 1);
     tcase_add_test(tcase,
                    a_requested_file_becomes_one_extent_of_the_same_version);
     tcase_add_test(tcase, a_request_fails_while_the_data_stays_inline);
@@ -586,7 +568,6 @@ int main(void)
     tcase_add_test(tcase, a_change_during_the_copy_wins);
     tcase_add_test(tcase, a_pack_that_lacks_a_block_is_not_used);
     tcase_add_test(tcase, packed_files_share_an_object_under_a_new_policy);
-    tcase_add_test(tcase, a_dead_pack_stays_while_a_backup_holds_it);
     tcase_add_test(tcase, the_data_of_snapshots_is_packed_compacted_and_freed);
     tcase_add_test(tcase,
                    a_full_node_removes_files_of_a_snapshot_and_prunes_it);

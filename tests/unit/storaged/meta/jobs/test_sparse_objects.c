@@ -18,6 +18,7 @@ static struct sparse_objects objects;
 static void setup(void)
 {
     meta_fixture_open(&f);
+    meta_fixture_reach_floor(&f);
 }
 
 static void teardown(void)
@@ -32,7 +33,7 @@ static void add_objects(unsigned n)
     char *sql = sqlite3_mprintf(
         "WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n"
         " WHERE i < %u) INSERT INTO object"
-        " SELECT 1, i, 1000000, 4, 2, 262144, 0, 1 FROM n",
+        " SELECT 1, i, 1000000, 4, 2, 262144, 0, 1, 0 FROM n",
         n);
 
     ck_assert_int_eq(meta_sql_exec(&f.db->writer, sql), 0);

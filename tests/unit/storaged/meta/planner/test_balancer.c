@@ -6,11 +6,8 @@
 
 #include "cluster/calls/routes.h"
 #include "cluster/map/cluster_slots.h"
-#include "common/feature.h"
 #include "storaged/membership/slot_relief.h"
-#include "storaged/meta/planner/planner_internal.h"
 #include "storaged/meta/service/meta_space.h"
-#include "storaged/meta/session/sessions.h"
 #include "tests/lib/whole_clients.h"
 #include "tests/run_suite.h"
 
@@ -18,22 +15,14 @@
 
 #define NEVER   1000000000u
 #define N_STEPS 60u /* of the three nodes together; a move needs about 12 */
-#define N_NOTES 20u /* of the mounts, in at least three samples */
 
 static atomic_uint excess_inodes = NEVER;
 static atomic_uint excess_requests = NEVER;
 static atomic_uint n_samples = 2;
 static atomic_uint n_steps;
-static atomic_uint n_old_notes;
 static atomic_bool is_nearly_full;
-static _Atomic enum {
-    CURRENT,
-    RELEASE_04,
-    RELEASE_01
-} mounts_release;
 
 WRAP(slot_relief_limits);
-WRAP(sessions_get_note);
 WRAP(meta_space_measure);
 
 /* A node that is nearly full reports room for two inodes. */
@@ -57,34 +46,6 @@ struct slot_relief_limits __wrap_slot_relief_limits(void)
     };
 }
 
-/* Make each mount look as if it had sent a heartbeat of `mounts_release`. */
-int __wrap_sessions_get_note(struct sessions *sessions,
-                             uint64_t session,
-                             struct sessions_note *ret_note)
-{
-    Gabion__MountReport report;
-    Gabion__MountInfo info;
-    char address[] = "127.0.0.1:1";
-    int rc = __real_sessions_get_note(sessions, session, ret_note);
-
-    if (rc != 0) {
-        return rc;
-    }
-    n_old_notes += mounts_release != CURRENT;
-    gabion__mount_report__init(&report);
-    gabion__mount_info__init(&info);
-    report.feature_level = mounts_release == CURRENT ? FEATURE_LEVEL_MAX : 0;
-    info.report = mounts_release != RELEASE_01 ? &report : NULL;
-    info.address = address;
-    free(ret_note->bytes);
-    ret_note->bytes = malloc(gabion__mount_info__get_packed_size(&info));
-    if (ret_note->bytes == NULL) {
-        return -ENOMEM;
-    }
-    ret_note->size = gabion__mount_info__pack(&info, ret_note->bytes);
-    return 0;
-}
-
 static void administer(Gabion__AdministerRequest request)
 {
     Gabion__AdministerReply *reply;
@@ -104,15 +65,6 @@ static void set_manual(bool is_manual)
     administer(ADMINISTER_REQUEST(.body_case =
                                       GABION__ADMINISTER_REQUEST__BODY_SETTING,
                                   .setting = &body));
-}
-
-static bool get_manual(void)
-{
-    struct cluster_map *map = node_world_get_map(&world);
-    bool is_manual = map->manual_shards;
-
-    cluster_map_unref(map);
-    return is_manual;
 }
 
 /* Whether no slot is to move, and shard 1 begins where it first did or not. */
@@ -218,52 +170,6 @@ START_TEST(a_lasting_overload_moves_slots_unless_something_forbids_it)
             list(i % 2 == 0 ? low : high);
         }
     }
-
-    /* A mount of release 0.4.0 prevents moves, and may return. */
-    excess_requests = NEVER;
-    move_back(true);
-    await_rest(false);
-    mounts_release = RELEASE_04;
-    excess_inodes = 4;
-    expect_no_move();
-    for (since_ms = 0; n_old_notes < N_NOTES;) {
-        keep_waiting(&since_ms); /* the leader's steps may be the slowest */
-    }
-    mounts_release = CURRENT;
-    expect_no_move();
-    ck_assert(!get_manual());
-
-    /* One of release 0.1 is remembered in the map. */
-    mounts_release = RELEASE_01;
-    for (since_ms = 0; !get_manual();) {
-        keep_waiting(&since_ms);
-    }
-}
-END_TEST
-
-/* cluster_view.map */
-static struct cluster_map *given_map(void *context)
-{
-    return cluster_map_ref(context);
-}
-
-/* On the leader, and on a follower that may become it. */
-START_TEST(older_mounts_are_expected_back_after_an_upgrade)
-{
-    struct cluster_map *map = node_world_get_map(&world);
-    struct cluster_view view = { .map = given_map, .context = map };
-    struct shard_jobs host = { .view = &view };
-    struct planner *planner = calloc(1, sizeof *planner);
-
-    ck_assert_ptr_nonnull(planner);
-    planner->job.host = &host;
-    (void)balancer_job.follow(planner);
-    ck_assert_int_eq(planner->balancer.legacy_until_ms, 0);
-    map->feature_level = FEATURE_LEVEL_BALANCER - 1;
-    (void)(_i == 0 ? balancer_job.lead : balancer_job.follow)(planner);
-    ck_assert_int_gt(planner->balancer.legacy_until_ms, 0);
-    free(planner);
-    cluster_map_unref(map);
 }
 END_TEST
 
@@ -274,7 +180,5 @@ int main(void)
 
     tcase_add_test(tcase,
                    a_lasting_overload_moves_slots_unless_something_forbids_it);
-    tcase_add_loop_test(tcase, older_mounts_are_expected_back_after_an_upgrade,
-                        0, 2);
     return run_suite(suite);
 }

@@ -30,6 +30,7 @@ static void setup(void)
         0);
     f.held_open = true;
     ck_assert_int_eq(meta_fixture_unlink(&f, META_ROOT_INO, "other", false), 0);
+    meta_fixture_reach_floor(&f);
 }
 
 static void teardown(void)
@@ -75,7 +76,7 @@ static const struct {
       "directory 3: nlink 2 size 9" },
     { "UPDATE inode SET parent = 1 WHERE ino = 3", "directory 3: parent 1" },
     { "DELETE FROM dentry WHERE ino = 3", "directory 3: parent 2, but 0" },
-    { "INSERT INTO dentry VALUES (1, CAST('again' AS BLOB), 3, 16384, 99)",
+    { "INSERT INTO dentry VALUES (1, CAST('again' AS BLOB), 3, 16384, 99, 0)",
       "directory 3: parent 2, but 2" },
     { "UPDATE dentry SET parent = 3, cookie = 99 WHERE ino = 2",
       "directory 2: cannot be reached" },
@@ -101,8 +102,8 @@ static const struct {
       "inode 5 is missing or not an orphan" },
     { "UPDATE inode SET n_xattrs = 0 WHERE ino = 4", "n_xattrs 0, counted 1" },
     { "UPDATE xattr SET ino = 99", "inode 99: has extended" },
-    { "INSERT INTO symlink VALUES (4, 'x')", "inode 4: mode 100" },
-    { "INSERT INTO symlink VALUES (99, 'x')", "inode 99: mode" },
+    { "INSERT INTO symlink VALUES (4, 'x', 0)", "inode 4: mode 100" },
+    { "INSERT INTO symlink VALUES (99, 'x', 0)", "inode 99: mode" },
     { "UPDATE inode SET lease = 77 WHERE ino = 1", "leased to session 4d" },
     { "UPDATE inode SET lease = 77 WHERE ino = 4", "leased to session 4d" },
     { "UPDATE inode SET lease = 77 WHERE ino = 2", "leased to session 4d" },
@@ -160,7 +161,7 @@ START_TEST(many_findings_are_counted_and_some_told)
 
     spoil("WITH RECURSIVE n(i) AS (VALUES (1000) UNION ALL"
           " SELECT i + 1 FROM n WHERE i < 1999)"
-          " INSERT INTO xattr SELECT i, 'user.a', 'b' FROM n");
+          " INSERT INTO xattr SELECT i, 'user.a', 'b', 0 FROM n");
     ck_assert_int_eq(meta_check(f.db, NULL, NULL, &findings), 0);
     ck_assert_uint_eq(findings.n, 1000);
     ck_assert_uint_eq(findings.n_texts, META_FINDINGS_MAX);
@@ -174,6 +175,7 @@ START_TEST(an_error_in_our_sql_is_not_damage)
                                             "SELECT absent FROM inode",
                                             "SELECT absent(1)" };
 
+    meta_fixture_remake(&f, NULL);
     meta_fixture_migrate(&f, (uint32_t)_i);
     for (size_t i = 0; i < sizeof mistakes / sizeof mistakes[0]; i++) {
         int64_t value;
@@ -215,7 +217,7 @@ START_TEST(a_check_can_be_stopped)
 
     spoil("WITH RECURSIVE n(i) AS (VALUES (1000) UNION ALL"
           " SELECT i + 1 FROM n WHERE i < 200000)"
-          " INSERT INTO xattr SELECT i, 'user.a', 'b' FROM n");
+          " INSERT INTO xattr SELECT i, 'user.a', 'b', 0 FROM n");
     ck_assert_int_eq(meta_check(f.db, at_once, &n, &findings), -ECANCELED);
     ck_assert_uint_eq(n, 1);
     ck_assert_uint_eq(findings.n_texts, 0);

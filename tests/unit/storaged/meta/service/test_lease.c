@@ -6,7 +6,6 @@
 
 #include <check.h>
 
-#include "cluster/meta/byte_set.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/feature.h"
@@ -131,15 +130,20 @@ static int give(struct mount *mount, uint64_t *inos, size_t n)
     return error;
 }
 
-static Gabion__AwaitRecallReply *await(const struct mount *mount,
+static Gabion__RenewSharesReply *await(const struct mount *mount,
                                        uint32_t wait_ms)
 {
-    Gabion__AwaitRecallRequest request = GABION__AWAIT_RECALL_REQUEST__INIT;
+    Gabion__RenewSharesRequest request = GABION__RENEW_SHARES_REQUEST__INIT;
+    static thread_local uint64_t acked; /* a thread serves one mount */
+    Gabion__RenewSharesReply *reply;
 
     request.cluster = WORLD_CLUSTER;
     request.session = mount->session;
     request.wait_ms = wait_ms;
-    return ask(&rpc_meta_await_recall, &request.base);
+    request.acked = acked;
+    reply = ask(&rpc_meta_renew_shares, &request.base);
+    acked = reply->number;
+    return reply;
 }
 
 /* Wait until the holder hears that the directory is wanted. */
@@ -149,15 +153,15 @@ static void await_recall_of_dir(void)
     bool is_told = false;
 
     while (!is_told) {
-        Gabion__AwaitRecallReply *reply = await(&holder, 1000);
+        Gabion__RenewSharesReply *reply = await(&holder, 1000);
 
         ck_assert_int_eq(reply->error, 0);
         ck_assert_int_lt(clock_mono_ms(), end_ms);
-        is_told = reply->n_ino == 1;
+        is_told = reply->n_exclusive == 1;
         if (is_told) {
-            ck_assert_uint_eq(reply->ino[0], dir);
+            ck_assert_uint_eq(reply->exclusive[0], dir);
         }
-        gabion__await_recall_reply__free_unpacked(reply, NULL);
+        gabion__renew_shares_reply__free_unpacked(reply, NULL);
     }
 }
 
@@ -248,6 +252,19 @@ static int (*const wants[])(void) = { create_file, rename_into, look_up_file };
 /* ------------------------------------------------------------------ fixtures
  */
 
+static struct mount open_for_recalls(void)
+{
+    struct mount mount = { .world = &world, .sequence = 1 };
+    struct op_box box;
+
+    op_open(&box);
+    box.body.open.takes_shares = true;
+    ck_assert_int_eq(metadata_world_submit(&world, 0, &box.op, &mount.session), 0);
+    op_reserve(&box, mount.session, ++mount.sequence, 100000);
+    ck_assert_int_eq(metadata_world_submit(&world, 0, &box.op, &mount.next_ino), 0);
+    return mount;
+}
+
 static void start_and_lease(void)
 {
     struct op_box box;
@@ -256,8 +273,8 @@ static void start_and_lease(void)
     for (uint32_t i = 1; i <= world.n_nodes; i++) {
         metadata_world_start(&world, i);
     }
-    holder = mount_open(&world);
-    other = mount_open(&world);
+    holder = open_for_recalls();
+    other = open_for_recalls();
     init_create(&box, &holder, 1, "dir", true);
     submit(0, &box.pointer, 1, &error);
     ck_assert_int_eq(error, 0);
@@ -304,11 +321,11 @@ START_TEST(who_meets_a_lease_goes_on_when_the_holder_has_expired)
     begin_ms = clock_mono_ms();
     waiter_start(&waiter, wants[_i]);
     while (!is_done(&waiter)) { /* the other one lives */
-        Gabion__AwaitRecallReply *reply = await(&other, 0);
+        Gabion__RenewSharesReply *reply = await(&other, 0);
 
         ck_assert_int_eq(reply->error, 0);
-        ck_assert_uint_eq(reply->n_ino, 0);
-        gabion__await_recall_reply__free_unpacked(reply, NULL);
+        ck_assert_uint_eq(reply->n_exclusive, 0);
+        gabion__renew_shares_reply__free_unpacked(reply, NULL);
         ck_assert_int_lt(clock_mono_ms(), begin_ms + PATIENCE_MS);
         pause_ms(50);
     }
@@ -365,54 +382,15 @@ START_TEST(a_turn_comes_only_when_the_holder_releases_its_lease)
 }
 END_TEST
 
-static int get_newest_file(Gabion__ByteSet *awaited)
-{
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-    Gabion__AttrReply *reply;
-    int error;
-
-    request.cluster = WORLD_CLUSTER;
-    request.session = other.session;
-    request.ino = holder.next_ino - 1;
-    request.awaited = awaited;
-    reply = ask(&rpc_meta_get_attr, &request.base);
-    error = reply->error;
-    gabion__attr_reply__free_unpacked(reply, NULL);
-    return error;
-}
-
-static int open_handle_as_old_mount(void)
-{
-    return get_newest_file(NULL);
-}
-
-START_TEST(an_old_mount_recalls_the_directory_of_a_handle)
-{
-    Gabion__ByteSet all = byte_set_encode(BYTE_SET_ALL);
-    struct waiter waiter;
-
-    metadata_world_init(&world, NULL, 1, 1);
-    world.map->feature_level = FEATURE_LEVEL_COHERENCE;
-    start_and_lease();
-    ck_assert_int_eq(create(&holder, dir, "file"), 0);
-    ck_assert_int_eq(get_newest_file(&all), 0);
-    waiter_start(&waiter, open_handle_as_old_mount);
-    await_recall_of_dir();
-    ck_assert(!is_done(&waiter));
-    ck_assert_int_eq(give(&holder, &dir, 1), 0);
-    ck_assert_int_eq(waiter_join(&waiter), 0);
-}
-END_TEST
-
 START_TEST(a_session_that_is_not_there_hears_nothing)
 {
-    Gabion__AwaitRecallReply *reply;
+    Gabion__RenewSharesReply *reply;
     struct mount nobody = { .session = 99999 };
 
     start(1, 1, 0);
     reply = await(&nobody, 60000);
     ck_assert_int_eq(reply->error, ESTALE);
-    gabion__await_recall_reply__free_unpacked(reply, NULL);
+    gabion__renew_shares_reply__free_unpacked(reply, NULL);
 }
 END_TEST
 
@@ -604,13 +582,13 @@ static void *give_way(void *context)
     struct fighter *fighter = context;
 
     while (!__atomic_load_n(&is_over, __ATOMIC_SEQ_CST)) {
-        Gabion__AwaitRecallReply *reply = await(fighter->mount, 200);
+        Gabion__RenewSharesReply *reply = await(fighter->mount, 200);
 
-        if (reply->n_ino > 0) {
+        if (reply->n_exclusive > 0) {
             fighter->n_recalls++;
-            ck_assert_int_eq(give(fighter->mount, reply->ino, reply->n_ino), 0);
+            ck_assert_int_eq(give(fighter->mount, reply->exclusive, reply->n_exclusive), 0);
         }
-        gabion__await_recall_reply__free_unpacked(reply, NULL);
+        gabion__renew_shares_reply__free_unpacked(reply, NULL);
     }
     /* The last lease must not hold up the other one. */
     ck_assert_int_eq(give(fighter->mount, &dir, 1), 0);
@@ -750,7 +728,6 @@ int main(void)
     tcase_add_loop_test(tcase, a_lease_is_recalled_by_the_next_leader, 0,
                         N_WANTS);
     tcase_add_test(tcase, a_turn_comes_only_when_the_holder_releases_its_lease);
-    tcase_add_test(tcase, an_old_mount_recalls_the_directory_of_a_handle);
     tcase_add_test(tcase, a_session_that_is_not_there_hears_nothing);
     tcase_add_test(tcase, those_who_wait_side_by_side_all_go_on);
     tcase_add_loop_test(

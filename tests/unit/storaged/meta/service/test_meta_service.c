@@ -8,16 +8,19 @@
 #include <sqlite3.h>
 
 #include "common/clock.h"
+#include "common/crypto/sealed_master.h"
 #include "proto/services.pb-c.h"
 #include "storaged/meta/service/meta_reads.h"
 #include "storaged/meta/shard/shard.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 
-/* The fixture's other nodes do not support any feature level. */
-START_TEST(whole_file_ops_stay_out_of_the_log_below_their_level)
+/* The fixture's map has level 0. */
+START_TEST(a_shard_serves_at_the_floor_whatever_the_map_says)
 {
     Gabion__CreateDraft draft = GABION__CREATE_DRAFT__INIT;
+    Gabion__Annotate seal = GABION__ANNOTATE__INIT;
+    uint8_t bytes[sizeof(struct sealed_master)] = { 0 };
     struct mount mount = mount_open();
     Gabion__SubmitReply *reply;
     struct op_box box;
@@ -26,9 +29,40 @@ START_TEST(whole_file_ops_stay_out_of_the_log_below_their_level)
     draft.ino = mount.next_ino;
     box.op.body_case = GABION__OP__BODY_CREATE_DRAFT;
     box.op.create_draft = &draft;
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+    seal.ino = META_ROOT_INO;
+    seal.expected = (ProtobufCBinaryData){ sizeof(struct access_key_master), bytes };
+    seal.annotation = (ProtobufCBinaryData){ sizeof bytes, bytes };
+    op_init(&box, mount.session, ++mount.sequence);
+    box.op.body_case = GABION__OP__BODY_ANNOTATE; /* it needs level 7 */
+    box.op.annotate = &seal;
     reply = fixture_submit(&box.pointer, 1);
     ck_assert_int_eq(reply->error, EOPNOTSUPP);
     ck_assert_ptr_nonnull(strstr(reply->detail, "feature level"));
+    free_reply(reply);
+}
+END_TEST
+
+START_TEST(a_mount_below_the_floor_loses_its_session_and_gets_no_other)
+{
+    Gabion__HeartbeatRequest beat = GABION__HEARTBEAT_REQUEST__INIT;
+    struct mount mount = mount_open();
+    Gabion__HeartbeatReply *beat_reply;
+    Gabion__SubmitReply *reply;
+    struct op_box box;
+
+    beat.cluster = FIXTURE_CLUSTER;
+    beat.session = mount.session;
+    beat_reply = fixture_call(&rpc_meta_heartbeat, &beat.base);
+    ck_assert_int_eq(beat_reply->error, ESTALE);
+    free_reply(beat_reply);
+    op_create(&box, mount.session, ++mount.sequence, "file", mount.next_ino);
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), -ESTALE);
+    op_open(&box);
+    box.body.open.feature_level = FEATURE_LEVEL_FLOOR - 1;
+    reply = fixture_submit(&box.pointer, 1);
+    ck_assert_int_eq(reply->error, EACCES);
+    ck_assert_ptr_nonnull(strstr(reply->detail, "upgrade Gabion"));
     free_reply(reply);
 }
 END_TEST
@@ -229,7 +263,7 @@ END_TEST
 static const struct {
     const struct rpc_method *method;
 } methods_table[] = { { &rpc_meta_submit },       { &rpc_meta_heartbeat },
-                      { &rpc_meta_shard_stats },  { &rpc_meta_await_recall },
+                      { &rpc_meta_shard_stats },  
                       { &rpc_meta_renew_shares }, { &rpc_meta_check_shard },
                       RPCS_OF_META_READS(ROW, 0) };
 
@@ -591,7 +625,8 @@ int main(void)
                         N_METHODS);
     tcase_add_loop_test(
         tcase, requests_for_a_shard_that_is_not_here_are_refused, 0, N_METHODS);
-    tcase_add_test(tcase, whole_file_ops_stay_out_of_the_log_below_their_level);
+    tcase_add_test(tcase, a_shard_serves_at_the_floor_whatever_the_map_says);
+    tcase_add_test(tcase, a_mount_below_the_floor_loses_its_session_and_gets_no_other);
     tcase_add_test(tcase, names_and_attributes_can_be_written_and_read);
     tcase_add_test(tcase, symlinks_and_xattrs_can_be_written_and_read);
     tcase_add_test(tcase, committed_extents_are_in_the_layout);

@@ -193,7 +193,9 @@ START_TEST(orphans_of_an_expired_session_are_reaped)
     ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
     number = orphan_number(&a, ino);
     ck_assert_int_eq(mount_beat(&a, number, &ino, 1), 0);
-    while (fixture_get_attr(ino) == 0) {
+    /* The faster clock shortens the grace period. */
+    for (int64_t ms = 0; fixture_get_attr(ino) == 0; ms += 50) {
+        fixture_set_clock(ms);
         ck_assert_int_eq(mount_beat(&b, number, NULL, 0), 0);
         ck_assert(look_again(deadline_ms));
     }

@@ -83,12 +83,10 @@ static void teardown(void)
     recall_channels_free(channels);
 }
 
-static void ask(uint32_t shard, bool is_channel)
+static void ask(uint32_t shard)
 {
     gabion__renew_shares_reply__free_unpacked(calls[shard].reply, NULL);
-    calls[shard] =
-        (struct rpc_request){ .request = { .session = SESSION,
-                                           .is_channel = is_channel } };
+    calls[shard] = (struct rpc_request){ .request = { .session = SESSION } };
     recall_channel_hold(&sources[shard], &calls[shard], true, INT64_MAX);
 }
 
@@ -111,14 +109,14 @@ static bool names(uint32_t shard, uint32_t other)
 START_TEST(one_held_request_serves_all_shards)
 {
     for (uint32_t i = 0; i < N_SHARDS; i++) {
-        ask(i, true);
+        ask(i);
     }
     ck_assert(calls[0].reply->is_replaced && calls[1].reply->is_replaced);
     ck_assert_ptr_null(calls[2].reply);
     recall(0);
     ck_assert(names(2, 0));
     recall(1); /* while no request is held */
-    ask(0, true);
+    ask(0);
     ck_assert(names(0, 1));
     ck_assert_uint_eq(calls[0].reply->n_exclusive, 1);
     ck_assert_uint_eq(calls[0].reply->exclusive[0], INO);
@@ -127,23 +125,12 @@ END_TEST
 
 START_TEST(a_lost_leadership_is_news)
 {
-    ask(0, true);
+    ask(0);
     resign(1);
     ck_assert(names(0, 1));
-    ask(0, true);
+    ask(0);
     resign(0);
     ck_assert_int_eq(calls[0].reply->error, EREMCHG);
-}
-END_TEST
-
-START_TEST(an_earlier_release_has_a_request_for_each_shard)
-{
-    ask(0, false);
-    ask(1, false);
-    recall(0);
-    ck_assert(calls[0].reply == NULL && calls[1].reply == NULL);
-    ck_assert_msg(lease_queue_has_recalls(sources[0].queue, SESSION),
-                  "left for AwaitRecall");
 }
 END_TEST
 
@@ -155,7 +142,6 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, one_held_request_serves_all_shards);
     tcase_add_test(tcase, a_lost_leadership_is_news);
-    tcase_add_test(tcase, an_earlier_release_has_a_request_for_each_shard);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

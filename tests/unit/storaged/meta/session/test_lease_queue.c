@@ -163,23 +163,6 @@ START_TEST(a_release_is_not_confused_with_a_lost_leadership)
 }
 END_TEST
 
-START_TEST(announced_writes_end_with_their_time_or_session)
-{
-    const Gabion__Op close = { .session = A,
-                               .body_case = GABION__OP__BODY_CLOSE_SESSION };
-
-    lease_queue_note_writer(queue, INO, A);
-    now_ms += 3000;
-    ck_assert(!take(B));
-    if (_i == 0) {
-        now_ms += 1000;
-    } else {
-        (void)lease_queue_applied(queue, &close);
-    }
-    ck_assert(take(B));
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("lease_queue");
@@ -191,8 +174,6 @@ int main(void)
     tcase_add_test(tcase, a_recall_is_repeated_and_turns_shrink_with_the_queue);
     tcase_add_test(tcase, the_shared_turn_follows_the_needs_of_visitors);
     tcase_add_test(tcase, a_release_is_not_confused_with_a_lost_leadership);
-    tcase_add_loop_test(tcase, announced_writes_end_with_their_time_or_session,
-                        0, 2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

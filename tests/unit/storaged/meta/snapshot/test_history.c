@@ -47,7 +47,7 @@ static uint64_t begin(void)
     uint64_t ino = meta_fixture_file(&f, ROOT, "file");
 
     ck_assert_int_eq(meta_fixture_write(&f, ino, 0, 1000), 0);
-    meta_fixture_migrate(&f, FEATURE_LEVEL_HISTORY);
+    meta_fixture_migrate(&f, FEATURE_LEVEL_FLOOR);
     return ino;
 }
 
@@ -82,8 +82,8 @@ START_TEST(no_number_is_used_twice)
     Gabion__Leap leap = GABION__LEAP__INIT;
 
     ck_assert_int_eq(change(HISTORY_OP(BEGIN_EPOCH), 1, 0), EOPNOTSUPP);
-    ck_assert_uint_eq(digest(1, ROOT), ESTALE);
     (void)begin();
+    ck_assert_uint_eq(digest(1, ROOT), ESTALE);
     take(5);
     ck_assert_int_eq(change(HISTORY_OP(BEGIN_EPOCH), 5, 0), ESTALE);
     ck_assert_uint_eq(last()->length, 6);

@@ -69,6 +69,7 @@ static Gabion__ReadTrashReply *list(void)
     const Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
     Gabion__ReadTrashReply *page;
 
+    meta_fixture_reach_floor(&f);
     OK(trash_read(f.reader, &request, &page));
     ck_assert_uint_gt(page->n_entry, 0);
     return page;
@@ -174,6 +175,7 @@ static int count_place(uint64_t directory, const char *name)
     place.len -= name == NULL;
     request.place = &place;
     request.n_place = 1;
+    meta_fixture_reach_floor(&f);
     OK(trash_read(f.reader, &request, &page));
     OK(page->error);
     n = page->is_selective ? (int)page->n_entry : -1;
@@ -190,7 +192,6 @@ START_TEST(places_are_selected_once_all_entries_are_indexed)
     OK(meta_fixture_link(&f, file, directory, "a"));
     OK(meta_fixture_unlink(&f, ROOT, "file", false));
     ck_assert_int_eq(count_place(ROOT, NULL), -1);
-    meta_fixture_migrate(&f, FEATURE_LEVEL_TRASH_SERIES);
     OK(restore(file, "file", "file2"));
     ck_assert_int_eq(count_place(ROOT, NULL), -1);
     OK(meta_fixture_unlink(&f, directory, "a", false));
