@@ -1,8 +1,9 @@
 /* Changes to the cluster map, which shard 0 stores. Each one is a log entry
  * that advances the map by one version. */
 #include <errno.h>
+#include <string.h>
 
-#include "cluster/map/legacy_map.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_slots.h"
 
@@ -87,7 +88,28 @@ int apply_set_map(struct apply *apply, const Gabion__SetMap *op)
     return rc;
 }
 
-int apply_check_legacy_mount(struct apply *apply)
+/* Release 0.1 could route by at most 64 shards that had one range of slots
+ * each, none of which was to move. Its ops may still be in a log. */
+static bool suits_release_01(const Gabion__SlotTable *table, size_t n_shards)
+{
+    const uint8_t *shards = table->shard.data;
+    bool has_range[UINT8_MAX + 1] = { false };
+    size_t n_ranges = 0;
+
+    for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
+        if (slot == 0 || shards[slot] != shards[slot - 1]) {
+            if (has_range[shards[slot]]) {
+                return false;
+            }
+            has_range[shards[slot]] = true;
+            n_ranges++;
+        }
+    }
+    return n_ranges == n_shards && n_shards <= 64 && table->move == NULL &&
+           memcmp(shards, table->target.data, METADATA_SLOTS) == 0;
+}
+
+int apply_check_replayed_mount(struct apply *apply)
 {
     Gabion__ClusterMap *map;
     int rc = get_map(apply->db, &map);
@@ -95,7 +117,9 @@ int apply_check_legacy_mount(struct apply *apply)
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    rc = map->slots != NULL ? legacy_map_check(map, NULL) : 0;
+    rc = map->slots == NULL || suits_release_01(map->slots, map->n_shard)
+             ? 0
+             : -EPROTONOSUPPORT;
     gabion__cluster_map__free_unpacked(map, NULL);
     return rc;
 }

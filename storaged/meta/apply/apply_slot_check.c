@@ -77,7 +77,7 @@ static int slot_check_open_session(struct apply *apply,
                                    const Gabion__OpenSession *op)
 {
     return apply->op->session == 0 && op->takes_shares && op->nonce == 0
-               ? apply_check_legacy_mount(apply)
+               ? apply_check_replayed_mount(apply)
                : 0;
 }
 
