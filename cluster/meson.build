@@ -52,7 +52,6 @@ cluster_sources = files(
   'map/cluster_room.c',
   'map/cluster_space.c',
   'map/failure_domain.c',
-  'map/legacy_map.c',
   'map/link_faults.c',
   'map/map_delta.c',
   'map/pair.c',

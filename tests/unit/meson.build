@@ -169,7 +169,6 @@ unit_tests = {
   'cluster/test_cluster_pause.c': [],
   'cluster/test_leader_search.c': [],
   'cluster/test_routes.c': [],
-  'cluster/test_legacy_map.c': [],
   'cluster/test_cluster_space.c': [],
   'cluster/test_failure_domain.c': [],
   'cluster/test_ino.c': [],
