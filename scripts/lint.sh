@@ -56,6 +56,7 @@ echo "lint: includes"
 scripts/check-includes.sh
 scripts/check-clocks.sh
 scripts/check-ops.sh
+scripts/check-levels.sh
 echo "lint: C23"
 scripts/check-c23
 echo "lint: docs"
