@@ -4,9 +4,11 @@
 #include <linux/fuse.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "cluster/map/level_floor.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "fusefs/mount/mount_impl.h"
@@ -207,6 +209,14 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
     saved =
         succession_read(succession->fds[SUCCESSION_STATE],
                         &gabion__saved_mount__descriptor, &mount->inherited);
+    if (saved != NULL && saved->upgrade != NULL &&
+        strverscmp(saved->upgrade->version, LEVEL_FLOOR_RELEASE) < 0) {
+        errmsg_set(msg,
+                   "a mount of release %s cannot be upgraded in place: unmount "
+                   "it, and mount it again",
+                   saved->upgrade->version);
+        give_up(mount, msg);
+    }
     errmsg_set(msg, "the new program cannot read the state of the old one");
     if (saved == NULL || saved->session == NULL || saved->upgrade == NULL ||
         ops_load(&mount->ops, saved, &mount->inherited, msg) != 0) {
