@@ -94,6 +94,12 @@ int disk_probe_run(struct disk_probe *probe, const char *dir)
         if (rc == 0) {
             rc = write_and_read(probe);
         }
+        /* No account shows the file, and the disk may be nearly full. */
+        if (probe->is_large && probe->fd >= 0 &&
+            ftruncate(probe->fd,
+                      (off_t)probe->place * PLACE_STRIDE + PAGE_BYTES) != 0) {
+            disk_probe_close(probe);
+        }
         if (rc == 0 || is_shortage(rc)) {
             return 0;
         }

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <semaphore.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <check.h>
@@ -45,6 +46,24 @@ START_TEST(only_persistent_errors_fail_the_probe)
     ck_assert_int_eq(disk_probe_run(&probe, dir), probes[_i].result);
     ck_assert_int_eq(rmdir(dir), 0); /* no file is left */
     disk_probe_close(&probe);
+}
+END_TEST
+
+START_TEST(a_large_probe_returns_its_space)
+{
+    char dir[] = "/tmp/gabion-test-probe-XXXXXX";
+    struct disk_probe probe;
+    struct stat file;
+
+    ck_assert_ptr_nonnull(mkdtemp(dir));
+    n_failing_syncs = 0;
+    disk_probe_init(&probe);
+    probe.is_large = true;
+    ck_assert_int_eq(disk_probe_run(&probe, dir), 0);
+    ck_assert_int_eq(fstat(probe.fd, &file), 0);
+    ck_assert_int_eq(file.st_size, 4096);
+    disk_probe_close(&probe);
+    ck_assert_int_eq(rmdir(dir), 0);
 }
 END_TEST
 
@@ -109,6 +128,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, only_persistent_errors_fail_the_probe, 0,
                         sizeof probes / sizeof *probes);
+    tcase_add_test(tcase, a_large_probe_returns_its_space);
     tcase_add_test(tcase, a_hanging_check_is_a_fault_after_the_timeout);
     tcase_add_test(tcase, a_disk_that_keeps_failing_stays_down_ever_longer);
     suite_add_tcase(suite, tcase);
