@@ -10,7 +10,8 @@
 #define RECLAIM_MS 3000
 
 /* Send the requests, and add the replies to `*outlook`. Returns the request
- * whose shard has the best object, or NULL. */
+ * whose shard has the best object, or NULL if there is none or a shard is
+ * emptying objects already. One that cleans without a worth moves slots. */
 static Gabion__MakeRoomRequest *send_all(struct meta_client *client,
                                          Gabion__MakeRoomRequest *requests,
                                          size_t n,
@@ -19,6 +20,7 @@ static Gabion__MakeRoomRequest *send_all(struct meta_client *client,
     struct meta_scatter_call shots[SHARDS_MAX] = {};
     Gabion__MakeRoomRequest *best = NULL;
     uint32_t best_worth = 0;
+    bool is_copying = false;
 
     for (size_t i = 0; i < n; i++) {
         shots[i].call = (struct meta_call){
@@ -34,6 +36,7 @@ static Gabion__MakeRoomRequest *send_all(struct meta_client *client,
             continue;
         }
         outlook->is_cleaning |= reply->is_cleaning;
+        is_copying |= reply->is_cleaning && reply->worth > 0;
         outlook->has_garbage |= reply->has_garbage;
         outlook->working_size = MAX(outlook->working_size,
                                     MIN(reply->working_size, OBJECT_SIZE_MAX));
@@ -43,7 +46,7 @@ static Gabion__MakeRoomRequest *send_all(struct meta_client *client,
         }
         protobuf_c_message_free_unpacked(shots[i].reply, NULL);
     }
-    return best;
+    return is_copying ? NULL : best;
 }
 
 struct meta_outlook meta_reclaim(struct meta_client *client,
@@ -61,7 +64,7 @@ struct meta_outlook meta_reclaim(struct meta_client *client,
                               .disk_class = disk_class);
     }
     best = send_all(client, requests, n, &outlook);
-    if (best != NULL && wanted > 0 && !outlook.is_cleaning) {
+    if (best != NULL && wanted > 0) {
         best->wanted = wanted;
         (void)send_all(client, best, 1, &outlook);
     }

@@ -125,6 +125,8 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "ALTER TABLE object ADD COLUMN origin_serial;"
         "CREATE INDEX object_origin ON object(origin_session, origin_serial)"
         " WHERE origin_session IS NOT NULL;"
+        /* Copies that are neither committed nor discarded (apply_move.c). */
+        "CREATE TABLE claim(serial INTEGER PRIMARY KEY, session);"
         "UPDATE meta SET value = 16 WHERE key = 'format';",
 };
 

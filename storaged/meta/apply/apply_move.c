@@ -7,10 +7,12 @@
  * the start, and is collected like any other.
  *
  * The object's number was claimed in the log, so two leaders cannot use the
- * same one. A leader that claims a number and crashes leaves orphan blocks,
- * which are eventually refused (apply_refuse.c); claimed numbers increase, as
- * that requires. If the object has been refused before this op, the op fails
- * with ESTALE and changes nothing.
+ * same one. The table `claim` has the id until this op. If the leader crashes,
+ * the next one *discards* the object, with an op that moves nothing. The object
+ * then counts as forgotten too, so no late commit can revive it. Blocks that
+ * arrive later still are orphans, and are eventually refused (apply_refuse.c);
+ * claimed numbers increase, as that requires. If the object has been discarded
+ * or refused before this op, the op fails with ESTALE and changes nothing.
  *
  * Mounts that cache the old layout fetch the new one when data_version differs
  * at open, or when blocks are missing.
@@ -21,6 +23,7 @@
  * late or conditional write that depends on the version must not fail. */
 #include <errno.h>
 
+#include "cluster/meta/object_claim.h"
 #include "cluster/validate/validate.h"
 #include "common/feature.h"
 #include "storaged/meta/apply/apply_internal.h"
@@ -38,15 +41,28 @@ struct move {
     uint64_t noted_end;     /* of its regions that note_packed() has queued */
 };
 
+static bool has_claims(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_DORMANCY;
+}
+
 int apply_claim_object(struct apply *apply, const Gabion__ClaimObject *op)
 {
-    struct meta_counters *counters = &apply->db->counters;
+    struct meta_db *db = apply->db;
+    uint64_t session = object_claim_session(op);
+    uint64_t serial = object_serial(db->id.shard, op->number);
 
-    if (op->number != counters->next_object + op->skipped) {
+    if (session != 0 && !has_claims(db)) {
+        return -EINVAL;
+    }
+    if (op->number != db->counters.next_object + op->skipped % OBJECT_CLASSES) {
         return -ESTALE;
     }
-    counters->next_object = op->number + 1;
-    return 0;
+    db->counters.next_object = op->number + 1;
+    return session == 0 ? 0
+                        : meta_sql_change(&db->writer,
+                                          "INSERT INTO claim VALUES (?1, ?2)",
+                                          SQL_VALUES(serial, session));
 }
 
 int apply_settle_files(struct apply *apply, const Gabion__SettleFiles *op)
@@ -58,6 +74,16 @@ int apply_settle_files(struct apply *apply, const Gabion__SettleFiles *op)
                                   op->file[i]->mark);
     }
     return rc;
+}
+
+/* The outcome of a transaction has been worked out already, and the rows of
+ * slots that are not served must stay as the other shard of the move has them.
+ * At earlier levels no copy runs while slots move. */
+static bool is_fixed(struct meta_db *db, uint64_t ino)
+{
+    return meta_lock_on_inode(db, ino, NULL) ||
+           (meta_db_feature_level(db) >= FEATURE_LEVEL_DORMANCY &&
+            !meta_db_owns(db, ino));
 }
 
 /* Put the run in the place of what is there. */
@@ -198,8 +224,7 @@ static int move_pieces(struct move *move, const Gabion__MoveExtents *op)
             rc = end_file(move);
             move->ino = piece->ino;
         }
-        /* The outcome of a transaction has been worked out already. */
-        if (rc == 0 && !meta_lock_on_inode(move->db, piece->ino, NULL)) {
+        if (rc == 0 && !is_fixed(move->db, piece->ino)) {
             object_id_decode(op->old[piece->old].data, &old);
             rc =
                 move_piece(move, piece, &old,
@@ -268,7 +293,7 @@ static int pack_extent(struct move *move,
     struct meta_inode inode;
     int rc;
 
-    if (meta_lock_on_inode(move->db, packed->ino, NULL)) {
+    if (is_fixed(move->db, packed->ino)) {
         return 0;
     }
     if (packed->died != 0) {
@@ -359,9 +384,27 @@ static int check_move(const struct move *move, const Gabion__MoveExtents *op)
                : -EINVAL;
 }
 
+static int end_claim(const struct move *move, bool is_discarded)
+{
+    struct meta_db *db = move->db;
+    const struct object_id *id = &move->object;
+    int rc = meta_sql_change(&db->writer, "DELETE FROM claim WHERE serial = ?1",
+                             SQL_VALUES(id->serial));
+    uint64_t mark;
+
+    if (rc != 0 || !is_discarded || sqlite3_changes(db->writer.handle) == 0) {
+        return rc;
+    }
+    mark = db->counters.next_mark++;
+    return meta_db_run(db, META_FORGOTTEN_INSERT,
+                       SQL_VALUES(id->session, id->serial, mark));
+}
+
 int apply_move_extents(struct apply *apply, const Gabion__MoveExtents *op)
 {
     struct move move = { .db = apply->db };
+    bool is_discarded = op->n_piece + op->n_packed + op->n_borrower == 0;
+    bool ends_claim = has_claims(move.db) && !op->is_known;
     int rc;
 
     object_id_decode(op->object->id.data, &move.object);
@@ -369,8 +412,14 @@ int apply_move_extents(struct apply *apply, const Gabion__MoveExtents *op)
     if (rc == 0) {
         rc = meta_object_create(apply->db, op->object);
     }
+    if (rc == -ESTALE && ends_claim && is_discarded) {
+        return end_claim(&move, false); /* it has been refused */
+    }
     if (rc == 0 && meta_object_is_garbage(apply->db, &move.object)) {
         return -ESTALE;
+    }
+    if (rc == 0 && ends_claim) {
+        rc = end_claim(&move, is_discarded);
     }
     if (rc == 0 && (op->is_whole || op->n_borrower > 0)) {
         rc = share_object(&move, op);

@@ -8,12 +8,14 @@
 
 #include "cluster/map/cluster_room.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 #include "proto/reclaim.pb-c.h"
 #include "storaged/meta/jobs/foreign_use.h"
 #include "storaged/meta/jobs/sparse_objects.h"
 #include "storaged/meta/jobs/victims.h"
+#include "storaged/meta/query/meta_read_freeing.h"
 #include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/shard/meta_reply.h"
 
@@ -57,6 +59,9 @@
 /* A writer that is short of room sends requests more often than this. */
 #define STEERED_MS 15000
 
+/* A move of slots counts as stalled after this time without progress. */
+#define STALL_MS 5000
+
 /* How long unreadable data is skipped. */
 #define UNREADABLE_MS ((int64_t)600 * 1000)
 
@@ -88,6 +93,9 @@ struct cleaner {
     uint32_t requested_class; /* of the last MakeRoomRequest */
     int64_t steered_until_ms;
 
+    uint64_t move_progress; /* see meta_read_move_progress() */
+    int64_t move_until_ms;  /* writers wait for the move until then */
+
     uint64_t live_max;   /* since the last failure, larger objects are left */
     int64_t failed_ms;   /* the time of that failure */
     int64_t back_off_ms; /* the pause after it; 0: a success has followed */
@@ -108,10 +116,23 @@ static int64_t quiet_ms(const struct cleaner *cleaner)
     return MIN((int64_t)cleaner->map->rewrite_after_s * 1000, QUIET_MS_MAX);
 }
 
-static bool may_work(const struct cleaner *cleaner)
+/* At earlier levels, a commit would also change rows that are not served. */
+static bool is_stopping(void *context)
+{
+    const struct cleaner *cleaner = context;
+    uint64_t progress = 0;
+
+    return shard_job_should_abort(context) ||
+           (shard_feature_level(cleaner->job.shard) < FEATURE_LEVEL_DORMANCY &&
+            (SHARD_QUERY(cleaner->job.shard, meta_read_move_progress,
+                         &progress) != 0 ||
+             progress != 0));
+}
+
+static bool may_work(struct cleaner *cleaner)
 {
     return cleaner->mover.copier != NULL && quiet_ms(cleaner) > 0 &&
-           !cleaner->mover.is_stopping(cleaner->mover.context);
+           !is_stopping(cleaner);
 }
 
 static void set_cleaning(struct cleaner *cleaner, bool is_cleaning)
@@ -182,6 +203,17 @@ static int move_apart(struct cleaner *cleaner, bool makes_room)
     return rc;
 }
 
+static int check_served(struct meta_reader *reader,
+                        const struct rewrite_plan *plan)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < plan->n; i++) {
+        rc = meta_read_check_served(reader, plan->pieces[i].ino);
+    }
+    return rc;
+}
+
 /* Empty the first `*ret_n` of the `n` objects, at least one. An object with
  * more pieces than a plan holds frees nothing until the last has moved.
  * Errors: -EAGAIN these objects must wait; those of extent_mover_run() */
@@ -200,6 +232,9 @@ static int empty_first(struct cleaner *cleaner,
     while (rc == 0 && has_more) {
         rc = SHARD_QUERY(cleaner->job.shard, rewrite_plan_objects,
                          &cleaner->map->policy, ids, n, plan, ret_n);
+        if (rc == 0) {
+            rc = SHARD_QUERY(cleaner->job.shard, check_served, plan);
+        }
         if (rc == 0) {
             rc = SHARD_QUERY(cleaner->job.shard, meta_read_any_covered, ids,
                              *ret_n, &is_held);
@@ -556,6 +591,24 @@ static bool is_steered(struct cleaner *cleaner)
                room->available / 2 + room->total / RESERVE_PART;
 }
 
+static void follow_move(struct cleaner *cleaner)
+{
+    uint64_t progress;
+
+    if (SHARD_QUERY(cleaner->job.shard, meta_read_move_progress, &progress) !=
+            0 ||
+        (progress == cleaner->move_progress && progress != META_MOVE_PURGES)) {
+        return;
+    }
+    if (cleaner->move_progress != 0) { /* else it may be new only to a leader */
+        cleaner->move_until_ms = clock_mono_ms() + STALL_MS;
+    }
+    cleaner->move_progress = progress;
+    if (progress == 0) {
+        forget_failures(cleaner);
+    }
+}
+
 /* Reply to the waiting requests, and return the greatest need among them. */
 static struct need answer(struct cleaner *cleaner)
 {
@@ -586,13 +639,17 @@ static struct need answer(struct cleaner *cleaner)
             need = (struct need){ disk_class, request->wanted };
         }
         reply.has_garbage |=
-            has_garbage || (cleaner->n_silent > 0 && reply.working_size > 0) ||
+            has_garbage || cleaner->move_progress != 0 ||
+            (cleaner->n_silent > 0 && reply.working_size > 0) ||
             (cleaner->back_off_ms <= BACK_OFF_MS_BRIEF &&
              live_limit(cleaner, true) != UINT64_MAX);
         reply.is_cleaning = need.wanted > 0;
         (void)pthread_mutex_lock(&cleaner->job.lock);
         cleaner->outlook = reply;
         (void)pthread_mutex_unlock(&cleaner->job.lock);
+        /* Without a worth, this keeps no shard from being asked to clean. */
+        reply.is_cleaning |=
+            reply.worth == 0 && clock_mono_ms() < cleaner->move_until_ms;
         rpc_reply(taken[i].rpc, &reply.base, NULL, 0, 0);
     }
     return need;
@@ -606,6 +663,7 @@ void cleaner_serve(struct cleaner *cleaner, struct rpc_request *rpc)
     reply = cleaner->outlook;
     (void)pthread_mutex_unlock(&cleaner->job.lock);
     if (reply.is_cleaning) {
+        reply.worth = MAX(reply.worth, 1);
         rpc_reply(rpc, &reply.base, NULL, 0, 0);
     } else if (shard_job_enqueue(&cleaner->job, rpc) != 0) {
         meta_reply_error(rpc, EBUSY, NULL);
@@ -616,11 +674,16 @@ void cleaner_serve(struct cleaner *cleaner, struct rpc_request *rpc)
 
 static int64_t cleaner_step(void *context)
 {
+    static struct log_limit limit;
     struct cleaner *cleaner = context;
     int64_t now_ms = clock_mono_ms();
     struct need need;
 
+    shard_job_report(cleaner->job.shard, &limit,
+                     "cannot discard the copies of an earlier leader",
+                     extent_mover_take_over(&cleaner->mover));
     cleaner->map = shard_job_map(&cleaner->job);
+    follow_move(cleaner);
     need = answer(cleaner);
     if (need.wanted > 0) {
         (void)empty_victims(cleaner, &need);
@@ -644,6 +707,8 @@ void cleaner_connect(struct cleaner *cleaner,
                      const struct freeing *freeing)
 {
     cleaner->mover = *mover;
+    cleaner->mover.is_stopping = is_stopping;
+    cleaner->mover.context = cleaner;
     cleaner->freeing = *freeing;
     gabion__make_room_reply__init(&cleaner->outlook);
 }

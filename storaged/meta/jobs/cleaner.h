@@ -13,6 +13,9 @@
  * copies of all shards would not fit at once, only the last case applies. With
  * rewrite_after = 0 no object is emptied.
  *
+ * A move of slots keeps the objects of its files from being emptied or deleted,
+ * so writers are told to wait for as long as it makes progress.
+ *
  * It works only while this replica is the leader. After a crash, the next
  * leader finds the same work (extent_mover.h). */
 #pragma once
@@ -25,8 +28,7 @@ struct cleaner; /* the state of the job */
 
 extern const struct shard_job_type cleaner_job;
 
-/* Call it before the jobs start. `mover` and `freeing` are copied. The mover's
- * is_stopping() must also cover the end of this job. */
+/* Call it before the jobs start. `mover` and `freeing` are copied. */
 void cleaner_connect(struct cleaner *cleaner,
                      const struct extent_mover *mover,
                      const struct freeing *freeing);

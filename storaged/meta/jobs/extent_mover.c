@@ -8,8 +8,12 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
+#include "cluster/meta/object_claim.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/object/stripe.h"
+#include "common/thread/lock_guard.h"
+#include "storaged/meta/query/meta_read_freeing.h"
 
 /* Two threads of a leader claim objects, and may choose the same number. */
 #define CLAIMS_MAX 4u
@@ -43,17 +47,36 @@ static int choose_object(const struct extent_mover *mover,
     return rc;
 }
 
+/* Add the key that the copy will have to its id. */
+static int choose_key(const struct extent_mover *mover,
+                      const struct objio_policy *policy,
+                      struct object_id *id)
+{
+    struct object_writer *writer = NULL;
+    int rc = object_writer_new(object_copier_objio(mover->copier), policy, id,
+                               &writer);
+
+    object_writer_free(writer);
+    return rc == -ENOKEY ? -EIO : rc;
+}
+
 /* Allocate `admission->id`. A move that is refused writes nothing to the log.
  * Errors: -ESTALE another leader was faster */
 static int claim_object(const struct extent_mover *mover,
                         struct move_admission *admission)
 {
+    const struct rewrite_plan *plan = &admission->set->ranges;
     Gabion__ClaimObject claim;
-    int rc =
-        choose_object(mover, &admission->set->ranges, &claim, &admission->id);
+    int rc = choose_object(mover, plan, &claim, &admission->id);
 
+    if (rc == 0 && plan->policy.is_encrypted) {
+        rc = choose_key(mover, &plan->policy, &admission->id);
+    }
     if (rc == 0 && !mover->is_awaited) {
         rc = move_admission_begin(admission);
+    }
+    if (shard_feature_level(mover->shard) >= FEATURE_LEVEL_DORMANCY) {
+        object_claim_set_session(&claim, admission->id.session);
     }
     return rc != 0 ? rc
                    : shard_run_op(mover->shard, GABION__OP__BODY_CLAIM_OBJECT,
@@ -211,8 +234,7 @@ static int commit(const struct extent_mover *mover,
     return rc;
 }
 
-/* Delete the blocks of an aborted copy. If that fails, they are collected like
- * those of a dead mount. */
+/* Delete the blocks of an aborted copy. If that fails, the next leader does. */
 static void discard(const struct extent_mover *mover,
                     const struct rewrite_plan *plan,
                     const struct object_id *id)
@@ -224,11 +246,41 @@ static void discard(const struct extent_mover *mover,
                                 .unit =
                                     objio_policy_object_unit(&plan->policy) };
     int rc =
-        mover->is_stopping(mover->context)
+        worker_is_stopping(&mover->job->worker) || mover->job->host->term == 0
             ? 0
             : commit(mover, (struct move_target){ .object = info }, NULL, 0);
 
     (void)rc;
+}
+
+/* The size and code of such a copy are unknown, and do not matter for garbage.
+ * EINVAL means that it has just been committed after all. */
+int extent_mover_take_over(const struct extent_mover *mover)
+{
+    struct move_target target = {
+        .object = { .size = 1, .k = 1, .unit = STRIPE_UNIT_MAX }
+    };
+    struct object_id *id = &target.object.id;
+    uint64_t term = mover->job->host->term;
+    int rc = 0;
+
+    LOCK_GUARD(&mover->claims->lock);
+    if (term == 0 || term == mover->claims->term) {
+        return 0;
+    }
+    while (rc == 0 &&
+           shard_feature_level(mover->shard) >= FEATURE_LEVEL_DORMANCY) {
+        rc = SHARD_QUERY(mover->shard, meta_read_claim, id->serial, id);
+        if (rc == 0) {
+            rc = commit(mover, target, NULL, 0);
+            rc = rc == -EINVAL || rc == -ESTALE ? 0 : rc;
+        }
+    }
+    if (rc != 0 && rc != -ENOENT) {
+        return rc;
+    }
+    mover->claims->term = term;
+    return 0;
 }
 
 int extent_mover_copy(const struct extent_mover *mover,
@@ -251,8 +303,12 @@ int extent_mover_copy(const struct extent_mover *mover,
                                 .can_wait = mover->can_wait,
                                 .is_stopping = mover->is_stopping,
                                 .context = mover->context };
-    int rc = -ESTALE;
+    int rc = extent_mover_take_over(mover);
 
+    if (rc != 0) {
+        return rc;
+    }
+    rc = -ESTALE;
     for (unsigned i = 0; i < CLAIMS_MAX && rc == -ESTALE; i++) {
         rc = claim_object(mover, &admission);
     }

@@ -2,7 +2,7 @@
  * (move_set.h), has the move admitted (move_admission.h), claims an object
  * number, copies the data (object_copier.h), syncs it, and commits on condition
  * that the extents still have that data (apply_move.c). A crash before that
- * leaves only uncommitted blocks, which nodes delete like those of mounts. */
+ * leaves only uncommitted blocks, which the next leader turns into garbage. */
 #pragma once
 
 #include <pthread.h>
@@ -14,6 +14,12 @@
 #include "storaged/meta/jobs/rewrite_plan.h"
 #include "storaged/meta/shard/shard_job.h"
 
+/* What the movers of a replica share. Zero it, and initialize the lock. */
+struct extent_claims {
+    pthread_mutex_t lock;
+    uint64_t term; /* the last for which earlier copies have been discarded */
+};
+
 /* Filled in by the caller. */
 struct extent_mover {
     struct shard *shard;           /* borrowed */
@@ -21,6 +27,7 @@ struct extent_mover {
     struct object_copier *copier;  /* borrowed */
     struct rate_meter *rate_meter; /* borrowed: counts the bytes moved */
     pthread_mutex_t *family_lock;  /* borrowed: for shared_move.h */
+    struct extent_claims *claims;  /* borrowed */
     bool is_awaited;               /* a client waits for each move */
     bool can_wait;                 /* see struct object_copy */
     bool is_joint;                 /* see struct move_admission */
@@ -42,6 +49,10 @@ struct extent_mover {
 MUST_CHECK int extent_mover_run(const struct extent_mover *mover,
                                 const struct rewrite_plan *plan,
                                 bool empties);
+
+/* Discard the copies that earlier leaders have left unfinished, unless that has
+ * been done in this term. Errors: those of shard_run_op() */
+MUST_CHECK int extent_mover_take_over(const struct extent_mover *mover);
 
 /* The object to which the extents of a set move. */
 struct move_target {

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/sorted.h"
 #include "proto/stubs.pb-c.h"
+#include "storaged/meta/query/meta_read_freeing.h"
 
 /* No batch begins after UPDATE_MS, because writers may wait for the cleaner. */
 #define UPDATE_MS 500
@@ -112,12 +113,23 @@ static int update_batch(const struct shard_job *job,
     return rc;
 }
 
+/* The target then follows each change at once, and so leaves emptied objects.
+ * A writer could not wait for the move, which waits for that writer's lease. */
+static bool is_draining(struct shard *shard)
+{
+    uint64_t progress = 0;
+
+    return SHARD_QUERY(shard, meta_read_move_progress, &progress) == 0 &&
+           progress == GABION__SLOT_PHASE__SLOTS_DRAINING;
+}
+
 void foreign_use_update(const struct shard_job *job,
                         const struct cluster_map *map,
                         struct victims *victims,
                         struct object_id *cursor)
 {
-    bool is_moving = cluster_slots_count_pending(map) > 0;
+    bool is_moving =
+        cluster_slots_count_pending(map) > 0 && !is_draining(job->shard);
     int64_t end_ms = clock_mono_ms() + UPDATE_MS;
     size_t i = 0;
     int rc = 0;

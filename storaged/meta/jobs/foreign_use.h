@@ -8,8 +8,8 @@
 
 /* Set `foreign` of the shared victims, for about half a second. It begins after
  * the id `*cursor`, and advances that. While slots move, two shards have the
- * same extents, so the figures become unknown. The victims lose their order.
- * Blocks on RPCs. */
+ * same extents, so the figures become unknown, except in a source that drains.
+ * The victims lose their order. Blocks on RPCs. */
 void foreign_use_update(const struct shard_job *job,
                         const struct cluster_map *map,
                         struct victims *victims,

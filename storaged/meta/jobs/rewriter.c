@@ -73,6 +73,7 @@ struct rewriter {
 
     struct shard_job lender;     /* serves LendCopy requests */
     pthread_mutex_t family_lock; /* held to find or make a whole copy */
+    struct extent_claims claims;
 };
 
 /* The database then has files that the shard does not serve. */
@@ -567,6 +568,7 @@ static int init_job(void *state)
     shard_job_add(&rewriter->job, &rewriter->packer, &packer_job);
     shard_job_add(&rewriter->job, &rewriter->lender, &lender_job);
     (void)pthread_mutex_init(&rewriter->family_lock, NULL);
+    (void)pthread_mutex_init(&rewriter->claims.lock, NULL);
     rate_meter_init(&rewriter->rate_meter);
     rewriter->scanned_ms = clock_mono_ms() - QUIET_MS_MAX;
     rewriter->mover =
@@ -575,6 +577,7 @@ static int init_job(void *state)
                                .copier = rewriter->job.host->copier,
                                .rate_meter = &rewriter->rate_meter,
                                .family_lock = &rewriter->family_lock,
+                               .claims = &rewriter->claims,
                                .is_stopping = is_stopping,
                                .context = rewriter };
     return 0;
@@ -585,6 +588,7 @@ static void close_job(void *state)
     struct rewriter *rewriter = state;
 
     (void)pthread_mutex_destroy(&rewriter->family_lock);
+    (void)pthread_mutex_destroy(&rewriter->claims.lock);
     busy_files_close(&rewriter->busy);
     cluster_map_unref(rewriter->map);
     rate_meter_close(&rewriter->rate_meter);

@@ -11,6 +11,7 @@
 #include "common/feature.h"
 #include "common/object/objio.h"
 #include "common/object/policy.h"
+#include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/state/set_aside.h"
@@ -40,13 +41,17 @@ static const char objects_query[] =
     HISTORY_LAST_SEER("e.ino", "e.born", "iif(i.nlink > 0, 1 << 62, i.born)") \
     " IS NOT NULL)"
 
+/* The source of a move of slots still accounts for the rows that its target is
+ * importing (?3). */
+#define IS_COUNTED(ino) " AND (?3 = 0 OR " META_SLOTS_SERVE("meta", ino) ")"
+
 /* The spans of the object (?1, ?2). */
 static const char spans_query[] =
     "SELECT object_offset, length, " HOLDERS
     " FROM extent e JOIN inode i ON i.ino = e.ino"
-    " WHERE session = ?1 AND serial = ?2 AND session <> 0"
+    " WHERE session = ?1 AND serial = ?2 AND session <> 0" IS_COUNTED("e.ino")
     " UNION ALL SELECT object_offset, length, 8 FROM old_extent"
-    " WHERE session = ?1 AND serial = ?2 AND session <> 0"
+    " WHERE session = ?1 AND serial = ?2 AND session <> 0" IS_COUNTED("ino")
     " AND " HISTORY_LAST_SEER("ino", "born", "died") " IS NOT NULL ORDER BY 1";
 
 /* Sums of the inline data of the trash and of snapshots, with their holders. */
@@ -96,6 +101,7 @@ struct page {
     struct meta_reader *reader;                 /* borrowed */
     const Gabion__ReadAccountsRequest *request; /* borrowed */
     Gabion__ReadAccountsReply *reply;           /* borrowed */
+    bool is_importing;
     size_t n_rows;
     struct object_span *spans; /* owned: of the current object */
     size_t n_spans;
@@ -107,8 +113,9 @@ static int read_spans(struct page *page, const Gabion__ObjectUse *use)
 {
     size_t ends[2 * HOLDER_SNAPSHOT] = { 0 }; /* after the last such span */
     sqlite3_stmt *rows = NULL;
-    int rc = meta_sql_query(&page->reader->sql, spans_query,
-                            SQL_VALUES(use->session, use->serial), &rows);
+    int rc = meta_sql_query(
+        &page->reader->sql, spans_query,
+        SQL_VALUES(use->session, use->serial, page->is_importing), &rows);
 
     page->n_spans = 0;
     SQL_FOR_ROWS (rows, &rc) {
@@ -231,9 +238,15 @@ static int read_page(struct page *page)
 {
     const Gabion__ReadAccountsRequest *request = page->request;
     Gabion__ReadAccountsReply *reply = page->reply;
+    Gabion__SlotState *state = NULL;
     sqlite3_stmt *rows = NULL;
-    int rc;
+    int rc = meta_slots_read_state(&page->reader->sql, &state);
 
+    if (rc != 0) {
+        return rc;
+    }
+    page->is_importing = state->phase == GABION__SLOT_PHASE__SLOTS_IMPORTING;
+    gabion__slot_state__free_unpacked(state, NULL);
     reply->plain = calloc(ACCOUNTS, sizeof *reply->plain);
     reply->compressed = calloc(ACCOUNTS, sizeof *reply->compressed);
     if (reply->plain == NULL || reply->compressed == NULL) {

@@ -3,7 +3,9 @@
 #include <errno.h>
 
 #include "common/feature.h"
+#include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/slots/slot_tables.h"
 
 #define SIZED_ORPHANS(alternative)                                           \
     "SELECT number, ino FROM orphan o WHERE number > ?1 AND (EXISTS"         \
@@ -46,4 +48,50 @@ int meta_read_has_new_trash(struct meta_reader *reader, bool *ret_has)
 
     *ret_has = has != 0;
     return rc;
+}
+
+int meta_read_claim(struct meta_reader *reader,
+                    uint64_t after,
+                    struct object_id *ret_id)
+{
+    int64_t row[2] = { 0 };
+    int rc = meta_sql_fetch(&reader->sql,
+                            "SELECT session, serial FROM claim"
+                            " WHERE serial > ?1 ORDER BY serial",
+                            SQL_VALUES(after), row);
+
+    *ret_id = (struct object_id){ (uint64_t)row[0], (uint64_t)row[1] };
+    return rc;
+}
+
+int meta_read_move_progress(struct meta_reader *reader, uint64_t *ret_progress)
+{
+    Gabion__SlotState *state = NULL;
+    int rc = meta_slots_is_moving(reader->db)
+                 ? meta_slots_read_state(&reader->sql, &state)
+                 : 0;
+    const Gabion__SlotCursor *cursor = state != NULL ? state->cursor : NULL;
+
+    *ret_progress = state != NULL ? state->phase : 0;
+    if (*ret_progress == GABION__SLOT_PHASE__SLOTS_PURGING) {
+        *ret_progress = META_MOVE_PURGES;
+    } else if (*ret_progress != 0 && cursor != NULL) {
+        /* After the scan, chunks without rows go on while the source drains. */
+        *ret_progress += cursor->table != SLOT_CURSOR_END ? cursor->n_chunks
+                                                          : cursor->change;
+    }
+    gabion__slot_state__free_unpacked(state, NULL);
+    return rc;
+}
+
+int meta_read_check_served(struct meta_reader *reader, uint64_t ino)
+{
+    int64_t is_served = true;
+    int rc = meta_slots_is_moving(reader->db)
+                 ? meta_sql_fetch(&reader->sql,
+                                  "SELECT " META_SLOTS_SERVE("meta", "?1"),
+                                  SQL_VALUES(ino), &is_served)
+                 : 0;
+
+    return rc == 0 && !is_served ? -EAGAIN : rc;
 }

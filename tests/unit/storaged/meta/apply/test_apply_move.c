@@ -7,9 +7,13 @@
 
 #include <check.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/meta/object_claim.h"
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "storaged/meta/jobs/rewrite_plan.h"
 #include "storaged/meta/jobs/sparse_objects.h"
+#include "storaged/meta/query/meta_read_freeing.h"
 #include "tests/lib/meta_commit.h"
 #include "tests/run_suite.h"
 
@@ -282,6 +286,84 @@ START_TEST(who_comes_too_late_changes_nothing)
 }
 END_TEST
 
+static int claim_id(const struct object_id *id)
+{
+    Gabion__ClaimObject body = GABION__CLAIM_OBJECT__INIT;
+
+    body.number = id->serial;
+    object_claim_set_session(&body, id->session);
+    return run_own(GABION__OP__BODY_CLAIM_OBJECT, &body);
+}
+
+START_TEST(a_claim_is_listed_until_its_commit)
+{
+    struct object_id ids[] = { { OBJECT_SESSION_SHARD, 2 },
+                               { OBJECT_SESSION_SHARD, 3 } };
+    struct object_id found;
+
+    object_id_set_realm(&ids[1], 7);
+    object_id_set_key(&ids[1], 2);
+    object_id_mark(&ids[1]);
+    meta_fixture_migrate(&f, FEATURE_LEVEL_NARROW);
+    ck_assert_int_eq(claim_id(&ids[0]), EINVAL);
+    meta_fixture_migrate(&f, FEATURE_LEVEL_DORMANCY);
+    ck_assert_int_eq(claim_id(&ids[0]), 0);
+    ck_assert_int_eq(claim_id(&ids[1]), 0);
+    ck_assert_int_eq(meta_read_claim(f.reader, 0, &found), 0);
+    ck_assert_int_eq(object_id_compare(&found, &ids[0]), 0);
+    ck_assert_int_eq(move_as(2), 0);
+    ck_assert_int_eq(meta_read_claim(f.reader, 0, &found), 0);
+    ck_assert_int_eq(object_id_compare(&found, &ids[1]), 0);
+}
+END_TEST
+
+START_TEST(a_discarded_copy_is_not_revived_after_its_deletion)
+{
+    Gabion__ForgetObjects body = GABION__FORGET_OBJECTS__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__MoveExtents discard = GABION__MOVE_EXTENTS__INIT;
+    struct object_id id = { OBJECT_SESSION_SHARD, 2 };
+    uint8_t bytes[OBJECT_ID_SIZE];
+    Gabion__ObjectInfo object = meta_fixture_object(&f, 1, bytes);
+
+    meta_fixture_migrate(&f, FEATURE_LEVEL_DORMANCY);
+    ck_assert_int_eq(claim_id(&id), 0);
+    object_id_encode(&id, bytes);
+    discard.object = &object;
+    op.body_case = GABION__OP__BODY_MOVE_EXTENTS;
+    op.move_extents = &discard;
+    ck_assert_int_eq(meta_fixture_apply(&f, &op)->error, 0);
+    ck_assert_int_eq(meta_read_claim(f.reader, 0, &id), -ENOENT);
+    body.n_id = 1;
+    body.id = &object.id;
+    ck_assert_int_eq(run_own(GABION__OP__BODY_FORGET_OBJECTS, &body), 0);
+    ck_assert_int_eq(move_as(2), ESTALE);
+    ck_assert_str_eq(layout(file), "0+1000=1:0 1000+1000=2:0 2000+1000=3:0");
+}
+END_TEST
+
+START_TEST(a_file_in_a_frozen_slot_is_left_alone)
+{
+    uint64_t ino;
+
+    f.next_ino = ino_make(5, f.next_ino);
+    ino = meta_fixture_directory(&f, META_ROOT_INO, "moving");
+    ino = meta_fixture_file(&f, ino, "frozen");
+    write_file(ino, 0, 1000);
+    ck_assert_int_eq(
+        meta_read_pieces(f.reader, ino, 0, PIECES_MAX, plan.pieces, &plan.n),
+        0);
+    meta_fixture_freeze(&f, 5);
+    meta_fixture_migrate(&f, FEATURE_LEVEL_DORMANCY);
+    ck_assert_int_eq(meta_read_check_served(f.reader, file), 0);
+    ck_assert_int_eq(meta_read_check_served(f.reader, ino), -EAGAIN);
+    ck_assert_int_eq(move_as(1), 0);
+    ck_assert_str_eq(layout(ino), "0+1000=4:0");
+    meta_fixture_close(&f); /* a shard cannot be checked during a move */
+    meta_fixture_open(&f);
+}
+END_TEST
+
 START_TEST(a_file_in_a_transaction_is_left_alone)
 {
     Gabion__TxnPrepare body = GABION__TXN_PREPARE__INIT;
@@ -511,6 +593,9 @@ int main(void)
     tcase_add_test(tcase, files_of_one_object_are_moved_together);
     tcase_add_test(tcase, a_number_is_given_out_once);
     tcase_add_test(tcase, who_comes_too_late_changes_nothing);
+    tcase_add_test(tcase, a_claim_is_listed_until_its_commit);
+    tcase_add_test(tcase, a_discarded_copy_is_not_revived_after_its_deletion);
+    tcase_add_test(tcase, a_file_in_a_frozen_slot_is_left_alone);
     tcase_add_test(tcase, a_file_in_a_transaction_is_left_alone);
     tcase_add_test(tcase, short_writes_to_a_longer_file_are_noted);
     tcase_add_test(tcase, a_note_of_a_changed_policy_is_not_lost);

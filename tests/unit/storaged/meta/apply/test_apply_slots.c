@@ -82,7 +82,7 @@ START_TEST(every_table_moves_or_is_known_to_stay)
         " meta counter object repair refused forgotten loan refused_loan"
         " link_offer name_pass quota trash_total receipt receipt_session"
         " trash_undo feed feed_state feed_writer feed_vacancy"
-        " journal journal_file journal_lost"
+        " journal journal_file journal_lost claim"
         " session gone_session result orphan cluster_map txn intent lock"
         " tombstone mark inline_upgrade hold kept catalog history epoch "
         "epoch_realm prune old_run ";
