@@ -7,6 +7,7 @@
 #include "tests/sim/cluster/admin/administrator.h"
 #include "tests/sim/cluster/admin/history.h"
 #include "tests/sim/cluster/audit/census.h"
+#include "tests/sim/cluster/audit/claim.h"
 #include "tests/sim/cluster/classes/mishaps.h"
 #include "tests/sim/cluster/classes/pieces.h"
 #include "tests/sim/cluster/disk/disk.h"
@@ -37,6 +38,10 @@
 
 /* For a mount to use a node again that has returned. */
 #define RETURN_NS (6 * SECOND)
+
+/* The bits that all ids of a shard's own objects have: common/object_id.h. */
+#define COPY_SESSION ((UINT64_C(1) << 48) - 1)
+#define ORPHANS_MAX  (UINT64_C(2) << 20)
 
 enum line {
     DATA,
@@ -128,10 +133,21 @@ static char *describe(const struct accounts *accounts)
     return text;
 }
 
+/* A census knows the shards from the last status. Faults are held. */
+static struct sim_census *take_census(void)
+{
+    struct claim claim;
+
+    while (!claim_fetch(&claim)) {
+        thread_sleep(SECOND);
+    }
+    return sim_census_take();
+}
+
 /* For a failure: where the dead bytes may be. */
 static char *describe_blocks(void)
 {
-    struct sim_census *census = sim_census_take();
+    struct sim_census *census = take_census();
     uint64_t sizes[COUNTED_GARBAGE + 1] = {};
     uint64_t space = 0;
 
@@ -445,6 +461,34 @@ void accounts_await_release(void)
     await("old data stays", SETTLE_NS, keeps_nothing);
 }
 
+/* condition. A leader that was paused may store a stripe after the deletion. */
+static char *lacks_orphans(const struct accounts *accounts)
+{
+    struct sim_census *census = take_census();
+    uint64_t size = 0;
+
+    (void)accounts;
+    for (size_t i = 0; i < census->n_objects; i++) {
+        const struct counted *object = &census->objects[i];
+        bool is_copy = (object->name.session & COPY_SESSION) == COPY_SESSION;
+
+        for (size_t j = 0;
+             object->state == COUNTED_UNKNOWN && j < object->n_copies; j++) {
+            size += is_copy ? object->copies[j].size : 0;
+        }
+    }
+    sim_census_free(census);
+    return size <= ORPHANS_MAX
+               ? NULL
+               : sim_format("%d KiB are uncommitted", (int)(size >> 10));
+}
+
+void accounts_check_orphans(void)
+{
+    await("interrupted copies stay", RELEASE_NS, lacks_orphans);
+    (void)gabion_require(SETTLE_NS, "config set orphan_after 10s");
+}
+
 /* condition */
 static char *is_empty(const struct accounts *accounts)
 {
@@ -453,11 +497,6 @@ static char *is_empty(const struct accounts *accounts)
     size_t n_blocks = census->copies.n;
 
     sim_census_free(census);
-    /* Interrupted copies leave orphans. With small blocks, those can raise the
-     * alarm (failures.md, "The mass-deletion alarm"). */
-    if (n_blocks > 0 && events_nodes(EVENT_NODE_DOWN, 0, now_ns()) != 0) {
-        (void)gabion_run(SETTLE_NS, "scrub --allow-deletion");
-    }
     return lines[TOTAL] == lines[METADATA] + lines[DEAD] &&
                    lines[PREALLOCATED] == 0 && n_blocks == 0
                ? NULL

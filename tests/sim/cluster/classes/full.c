@@ -1,8 +1,8 @@
 /* Another program leaves a cluster a few dozen MiB, and files take 60 to 85 %
- * of that. A user overwrites, clones, preallocates and removes them, and now
- * and then writes until the cluster is full. A snapshot, the trash or a backup
- * may keep old data, and some clusters have two tiers. Nodes fail all the time
- * (mishaps.h).
+ * of that. A user overwrites several at once, clones, preallocates and removes
+ * them, and now and then writes until the cluster is full. A snapshot, the
+ * trash or a backup may keep old data, slots move, and some clusters have two
+ * tiers. Faults occur all the time (mishaps.h).
  *
  * The only error is ENOSPC, and the accounts must explain it (accounts.h). */
 #include "tests/sim/cluster/classes/full.h"
@@ -35,7 +35,9 @@
 #define STEPS_NS (50 * SECOND)
 #define STEP_NS  (1800 * SECOND)
 
-#define RUNS_MAX 128u
+#define RUNS_MAX   128u
+#define RIVALS_MAX 4u
+#define N_SLOTS    1024u
 
 #define TIERS "ec:2+1,ssd --cold ec:2+1,hdd --after 30d"
 
@@ -48,6 +50,7 @@ enum {
 static bool has_tiers;
 static bool has_trash;
 static bool has_snapshot;
+static unsigned n_rivals;
 static uint64_t room;   /* for data, at first */
 static uint64_t target; /* for the files */
 
@@ -190,31 +193,98 @@ static void grow(struct rng *rng)
     }
 }
 
-static void overwrite_file(struct rng *rng)
+/* A program that overwrites a file while others overwrite theirs. */
+struct rival {
+    unsigned file;
+    struct rng rng;
+    unsigned pieces_max;
+    uint64_t size; /* that it has tried to write */
+    bool is_refused;
+    bool has_ended;
+    struct wait_queue ended;
+};
+
+static void run_rival(void *context)
 {
-    unsigned file = pick_file(rng);
-    unsigned end = pieces_length(file);
+    struct rival *rival = context;
+    struct rng *rng = &rival->rng;
+    unsigned end = pieces_length(rival->file);
     unsigned length = (unsigned)rng_scale(rng, 1, MIB_PIECES);
     unsigned sum =
-        (unsigned)rng_scale(rng, MIB_PIECES / 2, 2 * (int64_t)MIB_PIECES);
+        (unsigned)rng_scale(rng, rival->pieces_max / 4, rival->pieces_max);
     struct run runs[RUNS_MAX];
     size_t n = MIN(howmany(MIN(sum, end / 2), length), RUNS_MAX);
 
-    length = MIN(length, end);
+    length = MIN(length, MIN(sum, end));
     for (size_t i = 0; i < n; i++) {
         runs[i] =
             (struct run){ (unsigned)rng_below(rng, end - length + 1), length };
     }
-    if (n > 0 && !write_runs(file, runs, n, rng)) {
-        give_up(file, rng);
+    rival->size = (uint64_t)n * length * PIECE_SIZE;
+    rival->is_refused = n > 0 && !pieces_write(rival->file, runs, n, rng);
+    rival->has_ended = true;
+    thread_wake_all(&rival->ended);
+}
+
+/* The writes count as one change, which is no larger than that of one writer.
+ */
+static void overwrite_files(struct rng *rng)
+{
+    unsigned n = 1 + (unsigned)rng_below(rng, n_rivals);
+    unsigned first = pick_file(rng);
+    struct rival rivals[RIVALS_MAX];
+    int64_t begin_ns = now_ns();
+    unsigned refused = N_FILES;
+    uint64_t size = 0;
+
+    for (unsigned i = 0; i < n; i++) {
+        rivals[i] = (struct rival){ .file = (first + i) % GRANTED,
+                                    .rng = { rng_next(rng) },
+                                    .pieces_max = 2 * MIB_PIECES / n };
+        (void)thread_start(NULL, "rival", run_rival, &rivals[i]);
+    }
+    for (struct rival *rival = rivals; rival < rivals + n; rival++) {
+        while (!rival->has_ended) {
+            (void)thread_wait(&rival->ended, NEVER);
+        }
+        size += rival->size;
+        refused = rival->is_refused ? rival->file : refused;
+    }
+    if (refused == N_FILES) {
+        report_count("full.stored%s", n > 1 ? "_together" : "");
+        return;
+    }
+    accounts_check_refusal(NEED_BLOCKS, size, begin_ns);
+    for (const struct rival *rival = rivals; rival < rivals + n; rival++) {
+        if (rival->is_refused && rival->file != refused) {
+            pieces_remove(rival->file);
+        }
+    }
+    give_up(refused, rng);
+}
+
+/* The move goes on during the next steps. */
+static void move_slots(void)
+{
+    static unsigned n_begun;
+
+    if (sim_cluster.n_shards > 1 && choose_flag("full.moves_slots", 60) &&
+        gabion_run(SETTLE_NS, "shards move 1-%u %u --no-wait", N_SLOTS - 1,
+                   n_begun % sim_cluster.n_shards)
+                ->status == 0) {
+        report_count("full.moves_of_slots");
+        n_begun++;
     }
 }
 
 /* A burst leaves the cleaner no time to work unasked. */
 static void overwrite(struct rng *rng)
 {
+    if (rng_one_in(rng, 3)) {
+        move_slots();
+    }
     for (int64_t n = rng_scale(rng, 1, 8); n > 0; n--) {
-        overwrite_file(rng);
+        overwrite_files(rng);
     }
 }
 
@@ -282,11 +352,13 @@ static void form_cluster(void)
     uint64_t capacity = CAPACITY / k;
     struct layout layout = { has_tiers ? 2 : 1, k, 0, capacity / 100 };
 
-    /* A writer waits for a move of slots, but not for one of two rows a turn.
-     */
-    choice_preset("limit.moved_rows.shrinks", 0);
+    /* With the default, no orphan is deleted while the writers run. */
+    if (choose_flag("full.keeps_orphans", 75)) {
+        choice_preset("setting.orphan_after", 3600);
+    }
     choice_preset("shape.m", m);
     choice_preset("shape.k", n - m);
+    mishaps_spare_time();
     cluster_form_plain(n, capacity);
     layout.min_write = has_tiers ? 3 : sim_cluster.min_write;
     accounts_init(layout);
@@ -300,7 +372,7 @@ static void form_cluster(void)
     if (has_trash) {
         (void)gabion_require(SETTLE_NS, "trash set /d --keep 1d");
     }
-    room = (uint64_t)choose("full.room_mib", 32, 56) * MIB;
+    room = (uint64_t)choose("full.room_mib", 32, 48) * MIB;
     for (unsigned i = 0; i < n; i++) {
         disk_leave(sim_cluster.nodes[i].disk,
                    layout.reserve + (has_tiers && i < 3 ? HEADROOM + 4 * MIB
@@ -336,9 +408,10 @@ bool full_is_chosen(void)
 void full_scenario_run(void)
 {
     static void (*const steps[])(struct rng * rng) = {
-        overwrite,   overwrite,     overwrite,       overwrite,  overwrite,
-        overwrite,   overwrite,     overwrite,       grow,       grow,
-        preallocate, preallocate,   fill_grant,      clone_file, flood,
+        overwrite,   overwrite,     overwrite,       overwrite,
+        overwrite,   overwrite,     overwrite,       overwrite,
+        grow,        grow,          preallocate,     preallocate,
+        fill_grant,  clone_file,    flood,           flood,
         take_backup, move_or_count, toggle_snapshot,
     };
     struct rng rng = rng_named("full", 0);
@@ -346,11 +419,12 @@ void full_scenario_run(void)
 
     has_tiers = choose_flag("full.tiers", 15);
     has_trash = choose_flag("full.trash", 25);
+    n_rivals = (unsigned)choose("full.rivals", 1, RIVALS_MAX);
     renew_bound();
     form_cluster();
-    grow(&rng);
     mishaps_start();
     mishaps_release();
+    grow(&rng);
     lane = lane_new("full", GAP_NS, now_ns() + STEPS_NS);
     while (lane_next(lane, &rng)) {
         renew_bound();
@@ -359,6 +433,7 @@ void full_scenario_run(void)
     mishaps_hold();
     renew_bound();
     accounts_check_sums();
+    accounts_check_orphans();
     if (choose_flag("full.rests", 15)) {
         accounts_await_clean();
     }

@@ -5,15 +5,23 @@
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/audit/claim.h"
+#include "tests/sim/cluster/disk/disk.h"
+#include "tests/sim/cluster/net/network.h"
 
 #define RUN_NS (7200 * SECOND)
 
-/* How long a fault waits for work, and then lets it go on. */
-#define AMBUSH_NS (2 * SECOND)
-#define LEEWAY_NS (100 * MILLISECOND)
+/* For the cleaning and the moves that follow some work. */
+#define AFTERMATH_NS SECOND
+
+/* The faults of a *spell* hit one node, unless it is a storm. */
+#define SPELL_NS (15 * SECOND)
+
+/* The longest *glitch*: a fault of a link, a connection or a disk. */
+#define GLITCH_NS (500 * MILLISECOND)
 
 /* With more faults at a time, the programs would make too little progress. */
-#define ACTIVE_MAX 2u
+#define ACTIVE_MAX   2u
+#define GLITCHES_MAX 5u
 
 enum harm {
     HARM_KILL,
@@ -25,7 +33,34 @@ static unsigned n_holds = 1;
 static unsigned n_active;
 static unsigned harmed; /* a set of nodes */
 static struct wait_queue changed;
-static struct wait_queue working;
+static unsigned n_glitches;
+static unsigned n_working;
+static int64_t worked_ns;
+static uint64_t storm_percent;
+
+static bool is_resting(void)
+{
+    return n_holds > 0 ||
+           (n_working == 0 && now_ns() > worked_ns + AFTERMATH_NS);
+}
+
+static const struct sim_node *pick_node(struct rng *rng)
+{
+    struct rng spell = rng_named("tight spell", now_ns() / SPELL_NS);
+
+    return cluster_pick(rng_below(&spell, 100) < storm_percent ? rng : &spell);
+}
+
+/* A hold ends a fault early. */
+static void last(int64_t length_ns)
+{
+    for (int64_t end_ns = now_ns() + length_ns;
+         n_holds == 0 && now_ns() < end_ns;) {
+        (void)thread_wait(&changed, end_ns);
+    }
+}
+
+/* -------------------------------------------------------------------- nodes */
 
 static void begin_harm(const struct sim_node *node, enum harm harm)
 {
@@ -52,8 +87,8 @@ static void end_harm(const struct sim_node *node, enum harm harm)
     service_release(node);
 }
 
-/* Harm a set of nodes, the first of them in the middle of some work. A hold
- * ends the fault early. Only a single node can be paused. */
+/* Harm a set of nodes, the first of them in the middle of some work. Only a
+ * single node can be paused. */
 static bool strike(unsigned nodes,
                    enum harm harm,
                    int64_t length_ns,
@@ -69,20 +104,14 @@ static bool strike(unsigned nodes,
     }
     n_active++;
     harmed |= nodes;
-    (void)thread_wait(&working, now_ns() + AMBUSH_NS);
-    thread_sleep(rng_scale(rng, MILLISECOND, LEEWAY_NS));
-    is_caught =
-        n_holds == 0 && fault_catch(all[__builtin_ctz(nodes)].process, rng);
+    is_caught = fault_catch(all[__builtin_ctz(nodes)].process, rng);
     for (unsigned i = 0; is_caught && i < sim_cluster.n_nodes; i++) {
         if ((nodes & 1u << i) != 0) {
             events[i] = event_begin_on(EVENT_NODE_DOWN, &all[i]);
             begin_harm(&all[i], harm);
         }
     }
-    for (int64_t end_ns = now_ns() + length_ns;
-         is_caught && n_holds == 0 && now_ns() < end_ns;) {
-        (void)thread_wait(&changed, end_ns);
-    }
+    last(is_caught ? length_ns : 0);
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         if (events[i] != NULL) {
             end_harm(&all[i], harm);
@@ -110,17 +139,17 @@ static bool strike_long(unsigned nodes, struct rng *rng)
 
 static bool kill_node(struct rng *rng)
 {
-    return strike_briefly(node_bit(cluster_pick(rng)), HARM_KILL, rng);
+    return strike_briefly(node_bit(pick_node(rng)), HARM_KILL, rng);
 }
 
 static bool cut_power(struct rng *rng)
 {
-    return strike_briefly(node_bit(cluster_pick(rng)), HARM_POWER, rng);
+    return strike_briefly(node_bit(pick_node(rng)), HARM_POWER, rng);
 }
 
 static bool pause_node(struct rng *rng)
 {
-    return strike_briefly(node_bit(cluster_pick(rng)), HARM_PAUSE, rng);
+    return strike_briefly(node_bit(pick_node(rng)), HARM_PAUSE, rng);
 }
 
 static bool black_out(struct rng *rng)
@@ -130,7 +159,7 @@ static bool black_out(struct rng *rng)
 
 static bool lose_one(struct rng *rng)
 {
-    return strike_long(node_bit(cluster_pick(rng)), rng);
+    return strike_long(node_bit(pick_node(rng)), rng);
 }
 
 static bool lose_two(struct rng *rng)
@@ -157,45 +186,226 @@ static bool depose_leader(struct rng *rng)
     return leader != 0 && strike(1u << (leader - 1), harm, length_ns, rng);
 }
 
-static bool is_held(void)
+/* -------------------------------------------- links, connections and disks */
+
+static bool begin_glitch(void)
 {
-    return n_holds > 0;
+    bool may_begin = !is_resting() && n_glitches < GLITCHES_MAX;
+
+    n_glitches += may_begin;
+    return may_begin;
+}
+
+static bool end_glitch(bool has_occurred)
+{
+    n_glitches--;
+    thread_wake_all(&changed);
+    return has_occurred;
+}
+
+static void last_briefly(const char *what,
+                         unsigned kinds,
+                         const struct sim_node *node,
+                         struct rng *rng)
+{
+    struct event *event = event_begin_on(kinds, node);
+
+    trace(TRACE_STEPS, "fault: %s of node %u", what, node->id);
+    last(rng_scale(rng, 5 * MILLISECOND, GLITCH_NS));
+    trace(TRACE_STEPS, "fault ends: %s of node %u", what, node->id);
+    event_end(event);
+}
+
+/* It affects the node's links to one machine or to all, in one direction or in
+ * both. */
+static bool disturb(const char *what, struct link_fault fault, struct rng *rng)
+{
+    const struct sim_node *node = pick_node(rng);
+    const struct machine *other =
+        rng_one_in(rng, 2) ? cluster_pick(rng)->machine : NULL;
+    struct link_fault both[2] = { fault, fault };
+    uint64_t directions = 1 + rng_below(rng, 3);
+
+    if (other == node->machine || !begin_glitch()) {
+        return false;
+    }
+    both[0].from = both[1].to = node->machine;
+    both[0].to = both[1].from = other;
+    for (unsigned i = 0; i < 2; i++) {
+        if ((directions >> i & 1) != 0) {
+            network_add_fault(&both[i]);
+        }
+    }
+    last_briefly(what, EVENT_NETWORK, node, rng);
+    for (unsigned i = 0; i < 2; i++) {
+        if ((directions >> i & 1) != 0) {
+            network_remove_fault(&both[i]);
+        }
+    }
+    return end_glitch(true);
+}
+
+static bool cut_link(struct rng *rng)
+{
+    return disturb("cut link", (struct link_fault){ .loss_percent = 100 }, rng);
+}
+
+static bool lose_packets(struct rng *rng)
+{
+    const struct link_fault fault = { .loss_percent =
+                                          (unsigned)rng_scale(rng, 3, 70) };
+
+    return disturb("packet loss", fault, rng);
+}
+
+static bool delay_packets(struct rng *rng)
+{
+    const struct link_fault fault = { .delay_ns = rng_scale(rng, MILLISECOND,
+                                                            GLITCH_NS) };
+
+    return disturb("delay", fault, rng);
+}
+
+static bool reset(struct rng *rng)
+{
+    const struct sim_node *node = pick_node(rng);
+    const struct machine *other =
+        rng_one_in(rng, 2) ? cluster_pick(rng)->machine : NULL;
+    unsigned n_reset;
+
+    if (is_resting() || !service_is_up(node)) {
+        return false;
+    }
+    n_reset = network_reset(node->process, other);
+    trace(TRACE_STEPS, "fault: reset of %u connections of node %u", n_reset,
+          node->id);
+    event_end(event_begin_on(EVENT_NETWORK, node));
+    return n_reset > 0;
+}
+
+/* It counts only if it meets a packet. */
+static bool block(const char *what,
+                  enum connection_fault_kind kind,
+                  struct rng *rng)
+{
+    const struct sim_node *node = pick_node(rng);
+    struct connection *connection = connection_pick(
+        node->process, CONNECTION_GRPC | CONNECTION_EXPRESS, rng);
+
+    if (connection == NULL || !begin_glitch()) {
+        return false;
+    }
+    if (!connection_add_fault(connection, kind, now_ns() + GLITCH_NS, rng)) {
+        return end_glitch(false);
+    }
+    last_briefly(what, EVENT_NETWORK, node, rng);
+    connection_remove_fault(connection);
+    return end_glitch(true);
+}
+
+static bool cut_connection(struct rng *rng)
+{
+    return block("cut connection", CONNECTION_CUT, rng);
+}
+
+static bool stall_connection(struct rng *rng)
+{
+    return block("stalled connection", CONNECTION_STALL, rng);
+}
+
+static bool impair(const char *what, enum disk_fault fault, struct rng *rng)
+{
+    const struct sim_node *node = pick_node(rng);
+
+    if (!service_is_up(node) || !begin_glitch()) {
+        return false;
+    }
+    disk_begin_fault(node->disk, fault, rng);
+    last_briefly(what, EVENT_DISK_SLOW, node, rng);
+    disk_end_fault(node->disk, fault);
+    return end_glitch(true);
+}
+
+static bool slow_disk(struct rng *rng)
+{
+    return impair("slow disk", DISK_SLOW, rng);
+}
+
+static bool hang_disk(struct rng *rng)
+{
+    return impair("hung disk", DISK_HUNG, rng);
+}
+
+/* ---------------------------------------------------------------- the lanes */
+
+void mishaps_spare_time(void)
+{
+    if (choose_flag("tight.is_lean", 90)) {
+        choice_preset("shape.unit_shift", choose("tight.unit_shift", 4, 6));
+        choice_preset("setting.scrubs", 0);
+        choice_preset("net.express_keys", 0);
+        choice_preset("limit.page_cache.shrinks", 0);
+        choice_preset("limit.snapshot_entries.shrinks", 0);
+    }
 }
 
 void mishaps_start(void)
 {
-    static const struct action actions[] = {
+    static const struct action strikes[] = {
         { "fault.tight_kill", 85, 100, kill_node },
         { "fault.tight_power", 85, 100, cut_power },
         { "fault.tight_pause", 70, 60, pause_node },
-        { "fault.tight_leader", 70, 40, depose_leader },
-        { "fault.tight_one_down", 70, 12, lose_one },
-        { "fault.tight_two_down", 70, 12, lose_two },
-        { "fault.tight_blackout", 40, 5, black_out },
+        { "fault.tight_leader", 70, 15, depose_leader },
+        { "fault.tight_one_down", 70, 4, lose_one },
+        { "fault.tight_two_down", 70, 4, lose_two },
+        { "fault.tight_blackout", 40, 2, black_out },
         { 0 },
     };
-    const struct action_lane lane = { "fault.tight", actions,
-                                      choose_scale("tight.gap_ms", 400, 2500) *
-                                          MILLISECOND,
-                                      true, is_held };
+    static const struct action glitches[] = {
+        { "fault.tight_link_cut", 80, 60, cut_link },
+        { "fault.tight_link_loss", 80, 60, lose_packets },
+        { "fault.tight_link_delay", 80, 60, delay_packets },
+        { "fault.tight_reset", 80, 100, reset },
+        { "fault.tight_connection_cut", 80, 60, cut_connection },
+        { "fault.tight_connection_stall", 80, 60, stall_connection },
+        { "fault.tight_disk_slow", 80, 80, slow_disk },
+        { "fault.tight_disk_hung", 80, 80, hang_disk },
+        { 0 },
+    };
+    int64_t gap_ns = choose_scale("tight.gap_ms", 150, 600) * MILLISECOND;
+    const struct action_lane lanes[] = {
+        { "fault.tight", strikes, gap_ns, true, is_resting },
+        { "fault.glitches", glitches,
+          choose_scale("tight.glitch_gap_ms", 40, 100) * MILLISECOND, true,
+          is_resting },
+    };
 
+    storm_percent = (uint64_t)choose("tight.storm_percent", 0, 100);
     actions_init(now_ns() + RUN_NS);
-    if (choose_flag(lane.name, 90)) {
-        actions_start(&lane);
+    for (size_t i = 0; i < sizeof lanes / sizeof *lanes; i++) {
+        if (choose_flag(lanes[i].name, 95)) {
+            actions_start(&lanes[i]);
+        }
     }
 }
 
-void mishaps_note_work(void)
+void mishaps_begin_work(void)
 {
-    thread_wake_all(&working);
+    n_working++;
+}
+
+void mishaps_end_work(void)
+{
+    assert(n_working > 0);
+    n_working--;
+    worked_ns = now_ns();
 }
 
 void mishaps_hold(void)
 {
     n_holds++;
-    thread_wake_all(&working);
     thread_wake_all(&changed);
-    while (n_active > 0) {
+    while (n_active + n_glitches > 0) {
         (void)thread_wait(&changed, NEVER);
     }
     services_await();

@@ -131,13 +131,14 @@ static void verify_files(struct rng *rng)
 static void write_letters(struct rng *rng)
 {
     mishaps_release();
+    mishaps_begin_work();
     for (unsigned i = 0; i < N_LETTERS; i++) {
-        mishaps_note_work();
         if (!churn_store(user, "/letter", LETTER_SIZE, rng)) {
             sim_fail("background move makes a write fail", "letter %u", i);
         }
         thread_sleep(rng_scale(rng, SECOND, 4 * SECOND));
     }
+    mishaps_end_work();
     mishaps_hold();
 }
 
@@ -310,6 +311,7 @@ void moves_scenario_run(void)
 {
     struct rng rng = rng_named("moves", 0);
 
+    mishaps_spare_time();
     cluster_form_plain(N_NODES, CAPACITY);
     (void)gabion_require(SETTLE_NS, "config set dead_after 1h");
     (void)gabion_require(SETTLE_NS, "node class 1 2 3 ssd");

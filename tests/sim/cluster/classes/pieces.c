@@ -21,18 +21,19 @@ struct model {
 
 static struct model files[N_FILES];
 static struct model snapshot[N_FILES];
+static char *paths[N_FILES]; /* owned */
 static uint32_t last_piece;
-static struct program *users[2];
-static struct program *writers[N_FILES]; /* borrowed: the last of each file */
+static struct mount *mounts[2];
+static struct program *writers[N_FILES]; /* owned: the last of each file */
 
-static struct program *start_user(const char *name)
+static struct mount *start_mount(const char *name)
 {
     struct mount *mount = mount_new(name, MOUNT_PLAIN);
 
     if (!mount_await(mount, now_ns() + SETTLE_NS)) {
         sim_fail("mount fails", "%s", mount->process->last_error);
     }
-    return program_new(mount, 0);
+    return mount;
 }
 
 static void require(int rc, const char *what)
@@ -45,21 +46,19 @@ static void require(int rc, const char *what)
 
 void pieces_start(void)
 {
+    struct program *user;
+
     mounts_set_seeds(sim_cluster.seeds);
-    users[0] = start_user("first");
-    users[1] =
-        choose_flag("full.two_mounts", 50) ? start_user("second") : users[0];
-    require(sys_mkdir(users[0], "/d", 0755), "mkdir");
-    require(sys_syncfs(users[0]), "syncfs");
-}
-
-/* The result lasts until the next call. */
-static const char *path_of(const char *directory, unsigned file)
-{
-    static char path[40];
-
-    (void)snprintf(path, sizeof path, "%s/%u", directory, file);
-    return path;
+    mounts[0] = start_mount("first");
+    mounts[1] =
+        choose_flag("full.two_mounts", 50) ? start_mount("second") : mounts[0];
+    user = program_new(mounts[0], 0);
+    require(sys_mkdir(user, "/d", 0755), "mkdir");
+    require(sys_syncfs(user), "syncfs");
+    program_free(user);
+    for (unsigned i = 0; i < N_FILES; i++) {
+        paths[i] = sim_format("/d/%u", i);
+    }
 }
 
 static void fill(uint8_t *bytes, const uint32_t *pieces, unsigned n)
@@ -132,10 +131,12 @@ void pieces_set_snapshot(bool exists)
 
 static int begin_change(unsigned file, struct rng *rng)
 {
-    mishaps_note_work();
-    writers[file] = PICK(rng, users);
-    return sys_open(writers[file], path_of("/d", file), O_WRONLY | O_CREAT,
-                    0644);
+    mishaps_begin_work();
+    if (writers[file] != NULL) {
+        program_free(writers[file]);
+    }
+    writers[file] = program_new(PICK(rng, mounts), 0);
+    return sys_open(writers[file], paths[file], O_WRONLY | O_CREAT, 0644);
 }
 
 /* `rc` is the result of the change so far. */
@@ -148,13 +149,15 @@ static bool end_change(unsigned file, int fd, int rc, const char *what)
         close_rc = sys_close(writers[file], fd);
         rc = rc < 0 ? rc : close_rc;
     }
+    mishaps_end_work();
     require(rc == -ENOSPC ? 0 : rc, what);
     return rc >= 0;
 }
 
 static int write_run(unsigned file, int fd, struct run run)
 {
-    static uint8_t bytes[CALL_PIECES * PIECE_SIZE];
+    static uint8_t buffers[N_FILES][CALL_PIECES * PIECE_SIZE];
+    uint8_t *bytes = buffers[file];
     struct model *model = &files[file];
     uint64_t offset = (uint64_t)run.offset * PIECE_SIZE;
     size_t size = (size_t)run.length * PIECE_SIZE;
@@ -209,7 +212,7 @@ bool pieces_clone(unsigned file, unsigned original, struct rng *rng)
 {
     size_t size = (size_t)files[original].length * PIECE_SIZE;
     int fd = begin_change(file, rng);
-    int from = sys_open(writers[file], path_of("/d", original), O_RDONLY, 0);
+    int from = sys_open(writers[file], paths[original], O_RDONLY, 0);
     int rc = fd;
 
     assert(files[file].length == 0);
@@ -231,10 +234,10 @@ void pieces_remove(unsigned file)
 
     /* It would keep a preallocated range in the trash. */
     if (files[file].is_granted) {
-        rc = sys_truncate(user, path_of("/d", file), 0);
+        rc = sys_truncate(user, paths[file], 0);
         require(rc == -ENOENT ? 0 : rc, "truncate");
     }
-    rc = user != NULL ? sys_unlink(user, path_of("/d", file)) : -ENOENT;
+    rc = user != NULL ? sys_unlink(user, paths[file]) : -ENOENT;
     require(rc == -ENOENT && files[file].length == 0 ? 0 : rc, "unlink");
     if (rc == 0) {
         int fd = sys_open(user, "/d", O_RDONLY | O_DIRECTORY, 0);
@@ -276,11 +279,14 @@ static void verify(struct program *reader,
 
 void pieces_verify(void)
 {
-    struct program *reader = start_user("reader");
+    struct program *reader = program_new(start_mount("reader"), 0);
 
     for (unsigned i = 0; i < N_FILES; i++) {
-        verify(reader, path_of("/d", i), &files[i]);
-        verify(reader, path_of("/d/.snapshots/s", i), &snapshot[i]);
+        char *old = sim_format("/d/.snapshots/s/%u", i);
+
+        verify(reader, paths[i], &files[i]);
+        verify(reader, old, &snapshot[i]);
+        free(old);
     }
     program_free(reader);
 }

@@ -4,7 +4,8 @@
  *
  * Offsets and lengths count pieces. Each change uses one of two mounts, and is
  * synced. It returns false for ENOSPC, after which the file is unknown until it
- * is removed. Any other error ends the run. */
+ * is removed. Any other error ends the run. Threads may change different files
+ * at the same time. */
 #pragma once
 
 #include "tests/sim/cluster/run/seed.h"

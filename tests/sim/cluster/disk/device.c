@@ -155,7 +155,7 @@ void disk_end_fault(struct disk *disk, enum disk_fault fault)
 {
     assert(disk->n_faults[fault] > 0);
     disk->n_faults[fault]--;
-    if (disk->n_faults[DISK_FULL] == 0) {
+    if (fault == DISK_FULL && disk->n_faults[DISK_FULL] == 0) {
         disk->taken = 0;
     }
     thread_wake_all(&disk->hung);
