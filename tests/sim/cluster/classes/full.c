@@ -195,13 +195,13 @@ static void grow(struct rng *rng)
 
 /* A program that overwrites a file while others overwrite theirs. */
 struct rival {
-    unsigned file;
     struct rng rng;
-    unsigned pieces_max;
     uint64_t size; /* that it has tried to write */
+    struct wait_queue ended;
+    unsigned file;
+    unsigned pieces_max;
     bool is_refused;
     bool has_ended;
-    struct wait_queue ended;
 };
 
 static void run_rival(void *context)
