@@ -15,12 +15,6 @@
 #define FEATURE_LEVEL_NARROW      6u /* narrower codes while nodes are down */
 #define FEATURE_LEVEL_DORMANCY    7u /* sessions that time out are dormant */
 
-/* Settings that change at run time, node maintenance, eviction of mounts. */
-#define FEATURE_LEVEL_ADMINISTRATION FEATURE_LEVEL_WHOLE_FILES
-
-/* The Raft log has a redo log. */
-#define FEATURE_LEVEL_REDO_LOG FEATURE_LEVEL_WHOLE_FILES
-
 /* Shards keep the objects that a backup refers to. */
 #define FEATURE_LEVEL_HOLDS FEATURE_LEVEL_GRANTS
 
@@ -34,9 +28,6 @@
 /* Streams carry locks, rules, volumes and the names of S3 users. */
 #define FEATURE_LEVEL_CARRYING FEATURE_LEVEL_REVOCATION
 
-/* S3 users can have key pairs of their own choice. */
-#define FEATURE_LEVEL_IMPORTED_KEYS FEATURE_LEVEL_REVOCATION
-
 /* Inodes record their names, and shards keep usage sums and quotas. */
 #define FEATURE_LEVEL_USAGE FEATURE_LEVEL_GRANTS
 
@@ -48,9 +39,6 @@
 
 /* The catalog records the locations of stored backups. */
 #define FEATURE_LEVEL_BACKUP_JOBS FEATURE_LEVEL_REVOCATION
-
-/* Mounts send what they have cached before a volume becomes read-only. */
-#define FEATURE_LEVEL_DRAINING FEATURE_LEVEL_REVOCATION
 
 /* Shards keep the rows that snapshots see. */
 #define FEATURE_LEVEL_HISTORY FEATURE_LEVEL_GRANTS
@@ -65,24 +53,15 @@
 /* Shards remember which ops of an expired session they have applied. */
 #define FEATURE_LEVEL_RECEIPTS FEATURE_LEVEL_REVOCATION
 
-/* What is no longer in use leaves the cluster map. */
-#define FEATURE_LEVEL_CENSUS FEATURE_LEVEL_REVOCATION
-
 /* Data may have an extended key version. */
 #define FEATURE_LEVEL_KEY_VERSIONS FEATURE_LEVEL_REVOCATION
 
 /* Classes of disks, tiers, and more than 1,024 nodes. */
 #define FEATURE_LEVEL_CLASSES FEATURE_LEVEL_COHERENCE
 
-/* The cluster moves the slots of an overloaded shard on its own. */
-#define FEATURE_LEVEL_BALANCER FEATURE_LEVEL_COHERENCE
-
 /* The feed records a close only if it is certain, and marks the work of
  * commands. */
 #define FEATURE_LEVEL_TRUE_EVENTS FEATURE_LEVEL_NARROW
-
-/* S3 users can have policies, several keys and web identities. */
-#define FEATURE_LEVEL_S3_IDENTITIES FEATURE_LEVEL_NARROW
 
 /* Shards keep the marks of the mounts' journals. */
 #define FEATURE_LEVEL_JOURNALS FEATURE_LEVEL_DORMANCY

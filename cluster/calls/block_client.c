@@ -362,10 +362,8 @@ static void take_more(const struct block_op *op,
         other->result_length = 0;
         if (reply != NULL && reply->n_more == op->n_more) {
             other->rc = take_range(other, reply->more[i]);
-        } else if (reply != NULL && reply->n_more > 0) {
-            other->rc = -EPROTO;
         } else {
-            other->rc = reply != NULL ? -ENOSYS : op->rc;
+            other->rc = reply != NULL ? -EPROTO : op->rc;
         }
     }
 }

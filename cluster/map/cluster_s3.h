@@ -1,10 +1,9 @@
 /* The S3 users in a cluster map: their keys, policies and web identities.
  *
  * A user with one unrestricted key has it in S3User. Any other user has an
- * S3Identity, which lists all its keys. Gateways up to release 0.5.0 ignore
- * that, and give full rights to the pair in S3User. So that pair is one of the
- * user's keys only if no policy and no expiry restricts it. Otherwise it is a
- * *placeholder*, whose sealed secret key cannot be opened.
+ * S3Identity, which lists all its keys. The pair in S3User then opens nothing.
+ * It is one of the user's keys that no policy and no expiry restricts, or else
+ * a random id.
  *
  * Nodes treat policies and key sets as opaque text. Pure. */
 #pragma once

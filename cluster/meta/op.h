@@ -52,8 +52,6 @@ enum op_excuse {
     EXCUSE_GONE,        /* the inode or xattr no longer exists */
     EXCUSE_NAMED,       /* the inode has the name already */
     EXCUSE_REMOVED,     /* the name is gone */
-    EXCUSE_RENAMED,     /* the old name is gone, perhaps by this op */
-    EXCUSE_OVERWRITTEN, /* the file has changed, perhaps after this op */
 };
 
 /* How a client treats an op that it has to send again. */

@@ -66,7 +66,7 @@ ROW(RENAME, rename, apply_rename, TRAITS(OP_MERGES | OP_ORPHANS | OP_FREES), \
     VALIDATE(validate_rename(body, msg)), SPACE(0), AFTER(NULL), HISTORY(KEEPS_CHANGED), LOCKS(0), \
     INODES(2, i == 0 ? body->parent : body->new_parent), \
     REALM(is_same_realm(body->parent, body->new_parent)), HOME(body->parent), SLOTS(0), \
-    PERMISSION(OP_FOR_WRITERS), CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_RENAMED, false, 0), \
+    PERMISSION(OP_FOR_WRITERS), CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, false, 0), \
     ENTRY(&body->name, body->new_parent), REMOTE(is_in_other_shard(map, body->new_parent)), \
     PLAN(plan_rename(body, map, peeks, ret_peek, ret_plan))) \
 ROW(PUBLISH, publish, apply_publish, TRAITS(OP_UNCACHED | OP_FREES), LEVEL(level_of_publish(body)), \
@@ -113,7 +113,7 @@ ROW(COMMIT_WRITES, commit_writes, apply_commit_writes, \
     INODES(body->n_file, body->file[i]->ino), REALM(are_own_objects(body)), HOME(0), \
     SLOTS(slot_check_files(apply->db, body)), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(confine_commit(authorizer, body, why)), \
-    REPLAY(REPEAT_HARMS, EXCUSE_OVERWRITTEN, true, EREMOTEIO)) \
+    REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, EREMOTEIO)) \
 ROW(ALLOCATE, allocate, apply_allocate, TRAITS(OP_FREES | OP_EDITS), \
     LEVEL(body->how == ALLOCATE_KEEP ? FEATURE_LEVEL_NARROW : FEATURE_LEVEL_BASE), \
     VALIDATE(validate_allocate(body, msg)), SPACE(0), AFTER(NULL), HISTORY(KEEPS_REMOVED), LOCKS(0), \

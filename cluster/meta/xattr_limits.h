@@ -5,9 +5,6 @@
 
 #define XATTRS_MAX 1024u
 
-/* The limit below feature level 5. */
-#define XATTRS_LEGACY_MAX 256u
-
 /* The bytes of all names, with a NUL each. */
 #define XATTR_NAMES_SIZE_MAX 65536u
 

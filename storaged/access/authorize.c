@@ -546,13 +546,6 @@ static int check_node_heartbeat(const struct authorizer *authorizer,
     return rc;
 }
 
-static int check_await(const struct authorizer *authorizer,
-                       const Gabion__AwaitRecallRequest *request,
-                       struct errmsg *why)
-{
-    return check_session(authorizer, request->session, why);
-}
-
 static int check_renew_shares(const struct authorizer *authorizer,
                               const Gabion__RenewSharesRequest *request,
                               struct errmsg *why)

@@ -87,12 +87,6 @@ static void serve_heartbeat(struct meta_service *service,
     meta_heartbeat_clear(&heartbeat);
 }
 
-static void serve_recall(struct meta_service *service, struct rpc_request *rpc)
-{
-    (void)service;
-    rpc_reject(rpc, -ENOSYS, "no such method");
-}
-
 static void serve_renew(struct meta_service *service, struct rpc_request *rpc)
 {
     const Gabion__RenewSharesRequest *request =

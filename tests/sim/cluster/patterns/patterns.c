@@ -76,7 +76,7 @@ static void count_request(const struct machine *from,
     (void)size;
     n_rpcs +=
         from == measured->machine &&
-        fnmatch("*/@(Heartbeat|RenewShares|AwaitRecall|GetMap|Hello|Pace)",
+        fnmatch("*/@(Heartbeat|RenewShares|GetMap|Hello|Pace)",
                 method, FNM_EXTMATCH) != 0;
 }
 

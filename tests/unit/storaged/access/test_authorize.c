@@ -314,7 +314,7 @@ END_TEST
 
 START_TEST(sessions_of_others_are_out_of_reach)
 {
-    Gabion__AwaitRecallRequest await = GABION__AWAIT_RECALL_REQUEST__INIT;
+    Gabion__RenewSharesRequest renew = GABION__RENEW_SHARES_REQUEST__INIT;
     Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
     Gabion__Op *op = &f.op;
     const uint64_t others[] = { 1, 77, session_number_from(77, CLIENT + 1) };
@@ -323,13 +323,13 @@ START_TEST(sessions_of_others_are_out_of_reach)
     request.op = &op;
     request.n_op = 1;
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
-        f.op.session = await.session = others[i];
+        f.op.session = renew.session = others[i];
         ck_assert_int_eq(check(&request.base, "another client"), -EACCES);
-        ck_assert_int_eq(check(&await.base, "another client"), -EACCES);
+        ck_assert_int_eq(check(&renew.base, "another client"), -EACCES);
     }
-    f.op.session = await.session = own_session();
+    f.op.session = renew.session = own_session();
     ck_assert_int_eq(check(&request.base, ""), 0);
-    ck_assert_int_eq(check(&await.base, ""), 0);
+    ck_assert_int_eq(check(&renew.base, ""), 0);
 
     /* At shard 0 it gets a new one; elsewhere it must have had one there. */
     valid_op_init(&f, GABION__OP__BODY_OPEN_SESSION);

@@ -108,11 +108,9 @@ END_TEST
 START_TEST(sessions_are_kept_for_nothing)
 {
     Gabion__HeartbeatRequest beat = GABION__HEARTBEAT_REQUEST__INIT;
-    Gabion__AwaitRecallRequest recall = GABION__AWAIT_RECALL_REQUEST__INIT;
     Gabion__LookupRequest lookup = GABION__LOOKUP_REQUEST__INIT;
 
     expect(&beat.base, 0, (struct call_cost){ .ops = 0 });
-    expect(&recall.base, 0, (struct call_cost){ .ops = 0 });
     expect(&lookup.base, 0, (struct call_cost){ .ops = 1 });
 }
 END_TEST

@@ -66,7 +66,7 @@ static void set_up(void)
     memset(policy, 0, sizeof policy);
     memset(policy, ' ', CLUSTER_S3_TEXT_SIZE_MAX);
     map = wire_new(&gabion__cluster_map__descriptor);
-    map->feature_level = FEATURE_LEVEL_S3_IDENTITIES;
+    map->feature_level = FEATURE_LEVEL_FLOOR;
     for (unsigned i = 1; i <= N_CLIENTS; i++) {
         struct change change;
 

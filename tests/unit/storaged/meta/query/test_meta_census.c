@@ -17,7 +17,7 @@ static struct meta_fixture f;
 static void set_up(void)
 {
     meta_fixture_open(&f);
-    meta_fixture_migrate(&f, FEATURE_LEVEL_CENSUS);
+    meta_fixture_migrate(&f, FEATURE_LEVEL_FLOOR);
 }
 
 static void tear_down(void)
