@@ -9,7 +9,6 @@
 #include "cli/local_cluster.h"
 #include "cli/local_mount.h"
 #include "common/command_line.h"
-#include "common/config.h"
 #include "common/suggestion.h"
 
 #define N_COMMON  3u

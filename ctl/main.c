@@ -2,7 +2,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdio.h>
-#include <sys/param.h>
 
 #include "cli/admin/newest_map.h"
 #include "cli/command_list.h"

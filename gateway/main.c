@@ -2,7 +2,6 @@
  * connects to the cluster, checks that it stays reachable and handles signals.
  */
 #include <errno.h>
-#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,8 +1,6 @@
 #include "cli/admin/client_change.h"
 
-#include <errno.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "cluster/map/cluster_reuse.h"
 #include "common/random.h"

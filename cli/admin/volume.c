@@ -9,7 +9,6 @@
 #include "cli/admin/client_change.h"
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
-#include "cluster/snapshot/snapshot_client.h"
 #include "common/random.h"
 #include "common/text/path.h"
 #include "proto/wire.h"

@@ -26,7 +26,6 @@
 #include <sys/param.h>
 
 #include "common/bounds.h"
-#include "common/object/policy.h"
 
 #include "client/api/call_step.h"
 #include "client/data/log_env.h"

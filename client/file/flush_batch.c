@@ -20,7 +20,6 @@
 #include "client/file/flush_batch.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <stdlib.h>
 
 #include "common/array.h"

@@ -4,7 +4,6 @@
 #include "common/object/policy.h"
 #include "common/object/write_outage.h"
 #include "common/object/write_quorum.h"
-#include "common/thread/lock_guard.h"
 
 #include "client/cluster/restrictions.h"
 #include "client/fs/fs_impl.h"

@@ -9,7 +9,6 @@
 #include "common/clock_pause.h"
 
 #include "client/inode/inode_impl.h"
-#include "client/inode/inode_name.h"
 
 static Gabion__SavedContent *save_content_locked(const struct inode *inode,
                                                  struct arena *arena,

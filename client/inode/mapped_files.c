@@ -1,6 +1,5 @@
 #include "client/inode/mapped_files.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 

@@ -1,7 +1,6 @@
 #include "client/lease/announcer.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 

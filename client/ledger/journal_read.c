@@ -2,13 +2,11 @@
  * journal_impl.h describes its format. */
 #include <assert.h>
 #include <errno.h>
-#include <sys/param.h>
 
 #include "cluster/meta/ino.h"
 #include "common/bounds.h"
 #include "common/crypto/inline_cipher.h"
 #include "common/log.h"
-#include "common/thread/lock_guard.h"
 
 #include "client/ledger/journal_impl.h"
 #include "client/ledger/ledger_impl.h"

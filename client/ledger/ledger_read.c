@@ -1,6 +1,5 @@
 /* Verifying and reading the ledger of a dead process, which may have written
  * anywhere in it. */
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <sys/param.h>
 
 #include "cluster/meta/session_number.h"
 

@@ -1,6 +1,5 @@
 /* Allocation of inode numbers and object ids. */
 #include <errno.h>
-#include <unistd.h>
 
 #include "cluster/meta/ino.h"
 #include "common/random.h"

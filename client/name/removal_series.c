@@ -1,6 +1,5 @@
 #include "client/name/removal_series.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

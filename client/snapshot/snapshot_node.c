@@ -5,7 +5,6 @@
 #include <sys/param.h>
 
 #include "cluster/meta/attr_copy.h"
-#include "common/clock.h"
 
 #include "client/meta/state_dir.h"
 #include "client/snapshot/snapshot_impl.h"

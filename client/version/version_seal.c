@@ -1,7 +1,6 @@
 #include "client/version/version_seal.h"
 
 #include <assert.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -6,7 +6,6 @@
 
 #include "cluster/calls/leader_call.h"
 #include "cluster/map/id_list.h"
-#include "cluster/snapshot/snapshot_client.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/random.h"

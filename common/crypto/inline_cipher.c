@@ -1,6 +1,5 @@
 #include "common/crypto/inline_cipher.h"
 
-#include <errno.h>
 #include <string.h>
 
 #include "common/random.h"

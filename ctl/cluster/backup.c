@@ -2,7 +2,6 @@
  * so gabion-storaged implements them. */
 #include <errno.h>
 #include <inttypes.h>
-#include <unistd.h>
 
 #include "cli/argument_values.h"
 #include "cli/command_list.h"

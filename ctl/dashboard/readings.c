@@ -1,7 +1,6 @@
 #include "ctl/dashboard/readings.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <sys/param.h>
 
 #include "cli/admin/mount_list.h"

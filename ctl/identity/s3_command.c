@@ -1,6 +1,5 @@
 /* The command line of `gabion s3`. The commands that read a policy or a key set
  * need the gateway's parsers, and are in transfer/identity/. */
-#include <errno.h>
 #include <string.h>
 
 #include "cli/argument_values.h"

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include "cli/admin/map_change.h"
 #include "cli/output/json.h"

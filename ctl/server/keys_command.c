@@ -1,6 +1,5 @@
 /* `gabion keys`: the recovery key of `gabion server`. */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>

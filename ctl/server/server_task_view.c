@@ -10,7 +10,6 @@
 #include "common/thread/backoff.h"
 #include "ctl/server/server_files.h"
 #include "ctl/status/status_conditions.h"
-#include "ctl/status/status_disks.h"
 
 #define STATUS_MS 3000
 

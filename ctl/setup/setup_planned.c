@@ -1,7 +1,6 @@
 #include "ctl/setup/setup_planned.h"
 
 #include <mntent.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,7 +1,5 @@
 #include "ctl/status/status_classes.h"
 
-#include <inttypes.h>
-
 #include "common/object/policy.h"
 #include "common/text/size_text.h"
 

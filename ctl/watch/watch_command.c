@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "cli/argument_values.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "common/config.h"

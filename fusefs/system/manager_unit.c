@@ -6,7 +6,6 @@
 #include <string.h>
 #include <systemd/sd-bus.h>
 #include <systemd/sd-login.h>
-#include <unistd.h>
 
 #include "common/checksum.h"
 #include "common/text/unit_name.h"

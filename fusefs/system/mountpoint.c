@@ -22,7 +22,6 @@
 #include "common/array.h"
 #include "common/config.h"
 #include "common/local_dir.h"
-#include "common/log.h"
 #include "common/thread/spawn.h"
 
 #define FUSE_DEVICE        "/dev/fuse"

@@ -1,7 +1,6 @@
 #include "gateway/auth/signature_v4.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 

@@ -20,7 +20,6 @@
 #include "gateway/bucket/key_walk.h"
 #include "gateway/bucket/page.h"
 #include "gateway/bucket/upload_dirs.h"
-#include "gateway/http/text.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/history.h"
 #include "gateway/store/intent.h"

@@ -8,7 +8,6 @@
 #include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
 #include "gateway/bucket/handlers.h"
-#include "gateway/http/text.h"
 #include "gateway/object/metadata.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/protection.h"

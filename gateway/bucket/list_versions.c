@@ -7,7 +7,6 @@
 #include "gateway/bucket/handlers.h"
 #include "gateway/bucket/key_page.h"
 #include "gateway/bucket/object_xml.h"
-#include "gateway/http/text.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/history.h"
 

@@ -1,7 +1,6 @@
 #include "gateway/events/announce.h"
 
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 

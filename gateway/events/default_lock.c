@@ -1,6 +1,5 @@
 #include "gateway/events/default_lock.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

@@ -18,7 +18,6 @@
 
 #include "client/api/feed_later.h"
 #include "gateway/events/announce.h"
-#include "gateway/store/key.h"
 #include "gateway/store/object.h"
 
 /* No name contains a NUL, so a name with this suffix is its successor in the

@@ -1,6 +1,5 @@
 #include "gateway/multipart/upload_name.h"
 
-#include <assert.h>
 #include <endian.h>
 #include <string.h>
 

@@ -5,7 +5,6 @@
 #include <strings.h>
 
 #include "common/object/policy.h"
-#include "common/timespec.h"
 
 #include "client/annotation/record.h"
 #include "gateway/access/access.h"

@@ -1,6 +1,5 @@
 #include "storaged/block/recovery.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

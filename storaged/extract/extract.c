@@ -14,7 +14,6 @@
 #include "storaged/extract/extract_keys.h"
 #include "storaged/extract/tree_copy.h"
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/snapshot/rows/catalog_table.h"
 #include "storaged/state/data_dir.h"
 #include "storaged/state/superblock.h"

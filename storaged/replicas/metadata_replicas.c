@@ -2,12 +2,10 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
 #include "common/log.h"
-#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/shard/copy_fetch.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"

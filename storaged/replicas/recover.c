@@ -11,7 +11,6 @@
 #include "cluster/map/id_list.h"
 #include "common/fd_io.h"
 #include "common/random.h"
-#include "storaged/membership/map_edit.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_restore.h"
 #include "storaged/raft/log/raft_log.h"

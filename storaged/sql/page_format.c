@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <endian.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/checksum.h"
 #include "storaged/state/bad_sector.h"

@@ -6,7 +6,6 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "cli/admin/snapshot_options.h"
 #include "cli/output/json.h"

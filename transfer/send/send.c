@@ -5,7 +5,6 @@
 #include "cluster/meta/property_table.h"
 #include "common/mix64.h"
 
-#include "client/bulk/bulk.h"
 #include "transfer/diff/diff.h"
 #include "transfer/send/send_impl.h"
 

@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 
 #include "cli/admin/trash_view.h"
-#include "cli/admin/volume.h"
 #include "cli/output/json.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/temporary_name.h"

@@ -1,7 +1,6 @@
 /* Drives the moves of slots (slot_change.h). The leader of the source shard
  * sees a move in the map and carries it out. The planner only begins it, and
  * records when the destination has taken the slots over. */
-#include <errno.h>
 #include <inttypes.h>
 
 #include "cluster/calls/routes.h"

@@ -1,7 +1,5 @@
 #include "storaged/meta/query/meta_read_cut.h"
 
-#include <errno.h>
-
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* Run a query for one row of two integers. */

@@ -11,7 +11,6 @@
 #include "common/rpc/rpc_caller.h"
 #include "storaged/access/key_guard.h"
 #include "storaged/access/mirror_guard.h"
-#include "storaged/convert/meta_migrate.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/feed/feed_service.h"
 #include "storaged/meta/jobs/retention_expiry.h"

@@ -2,7 +2,6 @@
  * requests and reads that wait for them, and reports role changes in order. */
 #include <errno.h>
 #include <sched.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/meta/op.h"

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
